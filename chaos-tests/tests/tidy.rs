@@ -27,6 +27,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("quorate-cluster-config", &[]),
     ("quorate-record", &[]),
     ("quorate-log-engine", &["quorate-record", "quorate-cluster-config"]),
+    ("quorate-key-index", &["quorate-log-engine", "quorate-record", "quorate-cluster-config"]),
     ("quorate-faulty-vfs", &["quorate-log-engine"]),
     ("quorate-metadata", &["quorate-cluster-config"]),
     (
@@ -37,6 +38,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "quorate-raft",
         &[
             "quorate-partition-state",
+            "quorate-key-index",
             "quorate-archive",
             "quorate-metadata",
             "quorate-log-engine",
@@ -156,6 +158,7 @@ const CONFINED: [(&str, &[&str]); 8] = [
 
 /// Packages that must not use async code.
 const SYNCHRONOUS: &[&str] = &[
+    "quorate-key-index",
     "quorate-partition-state",
     "quorate-archive-format",
     "quorate-log-engine",

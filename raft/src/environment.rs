@@ -8,12 +8,13 @@ use std::{
 use openraft::{Config, SnapshotPolicy};
 use quorate_archive::Archives;
 use quorate_cluster_config::{ClusterId, GroupId, GroupKind, RaftConfig, ReplicaId, limits};
+use quorate_key_index::KeyIndexes;
 use quorate_log_engine::{LogEngine, Vfs};
 use quorate_metadata::Levels;
 
 use crate::{
     catch_up::CatchUp, changes::Changes, clock::WallClock, cold_reads::ColdReads, disk_space::DiskSpace,
-    partition::KeyIndexes, store::KvStore, transport::PeerTransport,
+    store::KvStore, transport::PeerTransport,
 };
 
 /// Longest payload of a frame: a record batch with a margin for commands and memberships.

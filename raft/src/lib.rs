@@ -53,9 +53,10 @@ pub use metadata::{MetadataError, MetadataReplica, stored_nodes};
 pub use open::ReplicaOpenError;
 pub use partition::{
     AppendError, AppendKind, AppendTicket, Appended, BatchKeys, CleanerLimits, CompactedRange, CompactionStatus, Cut,
-    Enlisted, EpochEnd, Fetched, KeyCheck, KeyIndexStatus, KeyIndexes, KeyQuery, KeyRecords, LogRestore, LookupError,
-    Marker, PartitionReplica, PassError, PassReason, PassSummary, ProducerStatus, Turn,
+    Enlisted, EpochEnd, Fetched, KeyCheck, KeyIndexStatus, KeyQuery, KeyRecords, LogRestore, LookupError, Marker,
+    PartitionReplica, PassError, PassReason, PassSummary, ProducerStatus, Turn,
 };
+pub use quorate_key_index::KeyIndexes;
 pub use quorate_partition_state::{
     Append, IdleProducer, KeyTable, KeyedBatch, Outcome, PartitionState, ProducerEntry, ProducerTable, Undo, Written,
     transactions::OpenTransaction,

@@ -18,7 +18,7 @@ mod transactions;
 
 pub use archived::{Cut, LogRestore};
 pub use compaction::{CleanerLimits, CompactedRange, CompactionStatus, Fetched, PassError, PassReason, PassSummary};
-pub use key_index::{BatchKeys, KeyCheck, KeyIndexStatus, KeyIndexes, KeyQuery, KeyRecords, Turn};
+pub use key_index::{BatchKeys, KeyCheck, KeyIndexStatus, KeyQuery, KeyRecords, Turn};
 pub use lookups::EpochEnd;
 pub(crate) use machine::PartitionMachine;
 pub(crate) use recovery::PartitionRecovery;

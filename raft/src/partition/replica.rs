@@ -6,6 +6,7 @@ use bytes::Bytes;
 use openraft::{ServerState, async_runtime::watch::WatchReceiver};
 use parking_lot::Mutex;
 use quorate_cluster_config::GroupId;
+use quorate_key_index::{KeyIndex, KeyIndexes};
 use quorate_log_engine::{Frame, FrameKind, ReadPlan, ReadStart};
 use quorate_metadata::{KafkaBatches, KeyedBatches};
 use quorate_partition_state::{Append, Outcome, ProducerEntry};
@@ -17,7 +18,7 @@ use super::{
     compaction::CleanerState,
     erasure::RebuiltCheckpoint,
     expiry::Departures,
-    key_index::{KeyIndex, KeyIndexes, Turns},
+    key_index::Turns,
     retain::{FirstTimes, SegmentSpans},
     transactions::{Enlisted, Enlistments},
 };
@@ -182,6 +183,8 @@ pub struct PartitionReplica {
     pub(super) key_indexes: Arc<KeyIndexes>,
     /// Present once it was needed.
     pub(super) key_index: tokio::sync::Mutex<Option<Arc<KeyIndex>>>,
+    /// Held while records are indexed, so that no two tasks read the same ones.
+    pub(super) indexing: tokio::sync::Mutex<()>,
     pub(super) turns: Arc<Turns>,
     pub(super) archived: Archived,
 }
@@ -212,7 +215,7 @@ impl PartitionReplica {
         let raft = RaftReplica::start(environment, record, store, state_machine).await?;
         let (clock, cold_reads) = (environment.clock.clone(), environment.cold_reads.clone());
         let (queue, departures, first_times) = (Queue::default(), Departures::default(), Mutex::default());
-        let (segment_spans, cleaner, rebuilt_checkpoint, enlistments, key_index, turns) = Default::default();
+        let (segment_spans, cleaner, rebuilt_checkpoint, enlistments, key_index, indexing, turns) = Default::default();
         Ok(Self {
             raft,
             machine,
@@ -227,6 +230,7 @@ impl PartitionReplica {
             enlistments,
             key_indexes: environment.key_indexes.clone(),
             key_index,
+            indexing,
             turns,
             archived: Archived::new(environment),
         })

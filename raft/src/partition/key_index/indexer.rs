@@ -4,15 +4,10 @@ use std::{io, sync::Arc};
 
 use bytes::Bytes;
 use quorate_cluster_config::GroupId;
+use quorate_key_index::{Addition, Deleted, IndexFile, KeyIndex, Row, plan};
 use quorate_log_engine::Frame;
 use quorate_record::{BatchHeader, Codec, for_each_key, partition_of_key};
 
-use super::{
-    KeyIndex,
-    index::Addition,
-    merge::{Deleted, plan},
-    run::{Row, Run},
-};
 use crate::{
     cold_reads::FetchError,
     partition::{Fetched, PartitionReplica},
@@ -74,7 +69,7 @@ impl PartitionReplica {
         Ok(true)
     }
 
-    /// Merges runs of the key index. Returns false if no merge is due, or it needs more than `free_bytes`. Calls must not
+    /// Merges files of the key index. Returns false if no merge is due, or it needs more than `free_bytes`. Calls must not
     /// overlap.
     ///
     /// # Errors
@@ -86,21 +81,21 @@ impl PartitionReplica {
         let committed = self.machine.now();
         let deleted =
             Deleted { log_start_offset: committed.log_start_offset, clean_to: committed.compaction.clean_to() };
-        let Some(runs) = plan(&index.state.lock().runs, deleted.log_start_offset).map(<[Run]>::to_vec) else {
+        let Some(index_files) = plan(&index.index_files(), deleted.log_start_offset).map(<[IndexFile]>::to_vec) else {
             return Ok(false);
         };
-        let live = runs.iter().filter(|run| run.offsets.end > deleted.log_start_offset);
-        if live.map(Run::file_bytes).sum::<u64>() > free_bytes {
+        let live = index_files.iter().filter(|index_file| index_file.offsets.end > deleted.log_start_offset);
+        if live.map(IndexFile::file_bytes).sum::<u64>() > free_bytes {
             return Ok(false);
         }
         // A large merge would delay the end of the process.
         let caller = Arc::new(());
         let awaited = Arc::downgrade(&caller);
-        let merge = move || index.merge(&runs, deleted, || awaited.strong_count() > 0);
+        let merge = move || index.merge(&index_files, deleted, || awaited.strong_count() > 0);
         self.cold_reads.blocking(merge).await?.map(|()| true).map_err(unusable)
     }
 
-    /// Releases the key index, and leaves its files to [`KeyIndexes::remove_unwanted`](super::KeyIndexes::remove_unwanted).
+    /// Releases the key index, and leaves its files to [`KeyIndexes::remove_unwanted`](quorate_key_index::KeyIndexes::remove_unwanted).
     pub async fn close_key_index(&self) {
         self.key_index.lock().await.take().inspect(|index| index.retire());
     }
@@ -111,11 +106,10 @@ impl PartitionReplica {
     /// If the index cannot be opened.
     pub async fn key_index_status(&self, partitions: u32) -> Result<KeyIndexStatus, FetchError> {
         let (index, log_start_offset) = (self.key_index(partitions).await?, self.log_start_offset());
-        let state = index.state.lock();
         Ok(KeyIndexStatus {
-            indexed_to: state.end.max(log_start_offset),
-            bytes: state.runs.iter().map(Run::file_bytes).sum(),
-            misplaced: state.misplaced().filter(|offset| *offset >= log_start_offset),
+            indexed_to: index.end().max(log_start_offset),
+            bytes: index.index_files().iter().map(IndexFile::file_bytes).sum(),
+            misplaced: index.misplaced().filter(|offset| *offset >= log_start_offset),
         })
     }
 
@@ -150,7 +144,7 @@ impl PartitionReplica {
 
     /// Indexes the next batches, unless the index has reached `end`, which must be committed.
     pub(super) async fn index_step(&self, index: &Arc<KeyIndex>, end: u64) -> Result<(), FetchError> {
-        let _indexing = index.indexing.lock().await;
+        let _indexing = self.indexing.lock().await;
         if index.is_filled_to(1) {
             self.flush(index).await?;
         }

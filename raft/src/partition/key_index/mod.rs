@@ -3,20 +3,11 @@
 //! The index is derived from the committed log, and can be deleted at any time. See `docs/internals/key-index.md`.
 
 mod condition;
-mod files;
-mod index;
 mod indexer;
-mod merge;
 mod read;
-mod run;
-#[cfg(test)]
-#[expect(clippy::unwrap_used, reason = "tests")]
-mod tests;
 mod turns;
 
 pub use condition::KeyCheck;
-pub use files::KeyIndexes;
-pub(super) use index::KeyIndex;
 pub use indexer::KeyIndexStatus;
 pub use read::{KeyQuery, KeyRecords};
 pub(super) use turns::Turns;

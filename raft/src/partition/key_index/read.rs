@@ -6,15 +6,11 @@
 use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
+use quorate_key_index::{KeyHash, KeyIndex, Row, Search};
 use quorate_log_engine::Frame;
 use quorate_record::retain_records;
 
-use super::{
-    KeyIndex,
-    index::Search,
-    indexer::{for_each_key_of, unusable},
-    run::{KeyHash, Row},
-};
+use super::indexer::{for_each_key_of, unusable};
 use crate::{
     cold_reads::FetchError,
     partition::{Fetched, PartitionReplica, machine::Committed},
@@ -180,7 +176,7 @@ impl KeyView<'_> {
         let end = self.first_open().await?.unwrap_or(self.committed.high_watermark);
         #[cfg(feature = "planted-bugs")]
         let end = match quorate_planted_bugs::PlantedBug::ReadSkipsUnindexedTail.is_planted() {
-            true => end.min(self.index.state.lock().runs.last().map_or(0, |run| run.offsets.end)),
+            true => end.min(self.index.index_files().last().map_or(0, |index_file| index_file.offsets.end)),
             false => end,
         };
         let mut read = KeyRecords { next_offset: query.from, ..KeyRecords::default() };

@@ -120,3 +120,31 @@ impl PartitionReplica {
         self.turns.plain(keys).await
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn a_turn_waits_only_for_earlier_ones_with_its_key_and_a_condition() {
+        let turns = Arc::new(Turns::default());
+        let plain = turns.plain(BatchKeys::Known(vec![1, 2])).now_or_never().unwrap();
+        let other = turns.conditional(3).now_or_never().unwrap();
+        assert!(turns.plain(BatchKeys::Known(vec![1])).now_or_never().is_some(), "neither has a condition");
+        assert!(turns.conditional(3).now_or_never().is_none());
+        assert!(turns.plain(BatchKeys::Unknown).now_or_never().is_none());
+        drop(other);
+
+        let (mut first, mut second) =
+            (Box::pin(turns.conditional(2)), Box::pin(turns.plain(BatchKeys::Known(vec![2]))));
+        assert!((&mut first).now_or_never().is_none() && (&mut second).now_or_never().is_none());
+        drop(plain);
+        let first = first.now_or_never().unwrap();
+        assert!((&mut second).now_or_never().is_none());
+        drop(first);
+        assert!(second.now_or_never().is_some());
+    }
+}

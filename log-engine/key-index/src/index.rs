@@ -1,4 +1,4 @@
-//! The rows of one replica: the recent ones in memory, and the others in runs. It knows nothing of the log.
+//! The rows of one replica: the recent ones in memory, and the others in files. It knows nothing of the log.
 
 use std::{
     cmp::Reverse,
@@ -15,9 +15,9 @@ use parking_lot::{Mutex, RwLock};
 use quorate_cluster_config::ReplicaId;
 use quorate_log_engine::Shortage;
 
-use super::{
-    KeyIndexes,
-    run::{KeyHash, Owner, Row, Run, RunReader, RunWriter},
+use crate::{
+    IndexFile, KeyHash, KeyIndexes, Row,
+    index_file::{FileReader, FileWriter, Owner},
 };
 
 /// The bytes of records after which their rows are written, however few. A restart reads at most twice as much.
@@ -25,60 +25,62 @@ const RECENT_BYTES_MAX: u64 = 128 << 20;
 
 /// The key index of a replica.
 #[derive(Debug)]
-pub(in crate::partition) struct KeyIndex {
-    pub(super) shared: Arc<KeyIndexes>,
-    pub(super) owner: Owner,
-    pub(super) state: Mutex<State>,
-    /// Held for reading while runs are searched, and for writing while they are replaced. Only on blocking threads.
+pub struct KeyIndex {
+    pub(crate) shared: Arc<KeyIndexes>,
+    /// The properties that its files share.
+    pub owner: Owner,
+    state: Mutex<State>,
+    /// Held for reading while files are searched, and for writing while they are replaced. Only on blocking threads.
     files: RwLock<()>,
     /// Held while the recent rows are written.
     flushing: Mutex<()>,
-    /// Held while records are indexed, so that no two tasks read the same ones.
-    pub(super) indexing: tokio::sync::Mutex<()>,
     /// True once the index is damaged or no longer wanted. It then changes no file.
     is_retired: AtomicBool,
 }
 
-/// Invariant: the runs cover the offsets from 0 on without a gap, and the recent rows cover the rest up to `end`.
+/// Invariant: the files cover the offsets from 0 on without a gap, and the recent rows cover the rest up to `end`.
 #[derive(Debug, Default)]
-pub(super) struct State {
-    pub(super) runs: Vec<Run>,
+struct State {
+    index_files: Vec<IndexFile>,
     recent: BTreeSet<Row>,
     /// The size of the batches of the recent rows.
     recent_bytes: u64,
     /// The last record since the start whose key belongs to another partition.
     misplaced: Option<u64>,
     /// The first offset that is not indexed.
-    pub(super) end: u64,
+    end: u64,
 }
 
 impl State {
-    fn runs_end(&self) -> u64 {
-        self.runs.last().map_or(0, |run| run.offsets.end)
-    }
-
-    /// The last record whose key belongs to another partition.
-    pub(super) fn misplaced(&self) -> Option<u64> {
-        self.runs.iter().map(|run| run.misplaced).fold(self.misplaced, Option::max)
+    fn files_end(&self) -> u64 {
+        self.index_files.last().map_or(0, |index_file| index_file.offsets.end)
     }
 }
 
 /// The rows of consecutive batches.
 #[derive(Debug, Default)]
-pub(super) struct Addition {
-    pub(super) offsets: Range<u64>,
-    pub(super) rows: Vec<Row>,
-    pub(super) batch_bytes: u64,
-    pub(super) misplaced: Option<u64>,
+pub struct Addition {
+    /// The range of offsets.
+    pub offsets: Range<u64>,
+    /// One row for each record with a key.
+    pub rows: Vec<Row>,
+    /// The size of the batches.
+    pub batch_bytes: u64,
+    /// The last record whose key belongs to another partition.
+    pub misplaced: Option<u64>,
 }
 
 /// A search for the rows of one key.
 #[derive(Clone, Debug)]
-pub(super) struct Search {
-    pub(super) hash: KeyHash,
-    pub(super) offsets: Range<u64>,
-    pub(super) is_backward: bool,
-    pub(super) rows_max: usize,
+pub struct Search {
+    /// The hash of the key.
+    pub hash: KeyHash,
+    /// The range of offsets.
+    pub offsets: Range<u64>,
+    /// True to return the newest rows first.
+    pub is_backward: bool,
+    /// The maximum number of rows to return.
+    pub rows_max: usize,
 }
 
 impl Search {
@@ -88,24 +90,19 @@ impl Search {
 }
 
 impl KeyIndex {
-    /// Opens the index with as many of its runs as are usable, or with none if it is `rebuilt`. Deletes its other files.
+    /// Opens the index with as many of its files as are usable, or with none if it is `rebuilt`. Deletes its other files.
     /// Blocks.
-    pub(super) fn open(
-        shared: Arc<KeyIndexes>,
-        replica: ReplicaId,
-        partitions: u32,
-        is_rebuilt: bool,
-    ) -> io::Result<Self> {
+    pub fn open(shared: Arc<KeyIndexes>, replica: ReplicaId, partitions: u32, is_rebuilt: bool) -> io::Result<Self> {
         let (mut files, mut state, mut owner) = (shared.list()?, State::default(), None);
         files.retain(|file| file.replica == replica);
         // After a crash, the inputs of a merge may exist beside its result.
         files.sort_by_key(|file| file.offsets.as_ref().map(|offsets| (offsets.start, Reverse(offsets.end))));
         for file in files {
             let next = file.offsets.filter(|offsets| !is_rebuilt && offsets.start == state.end && !offsets.is_empty());
-            match next.map(|offsets| Run::open(&shared, replica, offsets)) {
-                Some(Ok((of, run))) if of.partitions == partitions && *owner.get_or_insert(of) == of => {
-                    state.end = run.offsets.end;
-                    state.runs.push(run);
+            match next.map(|offsets| IndexFile::open(&shared, replica, offsets)) {
+                Some(Ok((of, index_file))) if of.partitions == partitions && *owner.get_or_insert(of) == of => {
+                    state.end = index_file.offsets.end;
+                    state.index_files.push(index_file);
                     continue;
                 }
                 Some(Err(error)) if Shortage::of(&error).is_some() => return Err(error),
@@ -117,32 +114,46 @@ impl KeyIndex {
             drop(shared.vfs.remove_file(&file.path));
         }
         let owner = owner.unwrap_or_else(|| Owner { replica, partitions, secret: rand::random() });
-        let (files, flushing, indexing, is_retired) = Default::default();
+        let (files, flushing, is_retired) = Default::default();
         shared.open.fetch_add(1, Relaxed);
-        Ok(Self { shared, owner, state: Mutex::new(state), files, flushing, indexing, is_retired })
+        Ok(Self { shared, owner, state: Mutex::new(state), files, flushing, is_retired })
     }
 
-    pub(super) fn end(&self) -> u64 {
+    /// The first offset that is not indexed.
+    pub fn end(&self) -> u64 {
         self.state.lock().end
     }
 
-    pub(super) fn is_retired(&self) -> bool {
+    /// Returns its files, in offset order.
+    pub fn index_files(&self) -> Vec<IndexFile> {
+        self.state.lock().index_files.clone()
+    }
+
+    /// The last record whose key belongs to another partition.
+    pub fn misplaced(&self) -> Option<u64> {
+        let state = self.state.lock();
+        state.index_files.iter().map(|index_file| index_file.misplaced).fold(state.misplaced, Option::max)
+    }
+
+    /// Returns true once the index is damaged or no longer wanted.
+    pub fn is_retired(&self) -> bool {
         self.is_retired.load(Relaxed)
     }
 
-    pub(super) fn retire(&self) {
+    /// Stops all further changes to its files.
+    pub fn retire(&self) {
         self.is_retired.store(true, Relaxed);
     }
 
-    /// Retires the index if the error of a read means that a run is lost.
-    pub(super) fn note_read_error(&self, error: &io::Error) {
+    /// Retires the index if the error of a read means that a file is lost.
+    pub fn note_read_error(&self, error: &io::Error) {
         if Shortage::of(error).is_none() && !self.is_retired.swap(true, Relaxed) {
             tracing::warn!(replica = %self.owner.replica, %error, "the key index is damaged; rebuilding it");
         }
     }
 
     /// Adds rows, unless another task has added those of the same offsets.
-    pub(super) fn add(&self, addition: Addition) {
+    pub fn add(&self, addition: Addition) {
         let mut state = self.state.lock();
         if state.end == addition.offsets.start {
             state.recent.extend(addition.rows);
@@ -153,23 +164,23 @@ impl KeyIndex {
     }
 
     /// Returns true if the recent rows have reached this fraction of their limit.
-    pub(super) fn is_filled_to(&self, divisor: usize) -> bool {
+    pub fn is_filled_to(&self, divisor: usize) -> bool {
         let state = self.state.lock();
         state.recent.len() * divisor >= self.shared.recent_rows_max()
             || state.recent_bytes * divisor as u64 >= 2 * RECENT_BYTES_MAX
     }
 
-    /// Writes the recent rows as a run, if they have reached half their limit. Blocks.
-    pub(super) fn flush(&self) -> io::Result<()> {
+    /// Writes the recent rows as a file, if they have reached half their limit. Blocks.
+    pub fn flush(&self) -> io::Result<()> {
         let _flushing = self.flushing.lock();
         if !self.is_filled_to(2) {
             return Ok(());
         }
         let state = self.state.lock();
-        let (offsets, bytes, misplaced) = (state.runs_end()..state.end, state.recent_bytes, state.misplaced);
+        let (offsets, bytes, misplaced) = (state.files_end()..state.end, state.recent_bytes, state.misplaced);
         let rows = Vec::from_iter(state.recent.iter().copied());
         drop(state);
-        let mut writer = RunWriter::new(&self.shared, &self.owner, offsets.clone())?;
+        let mut writer = FileWriter::new(&self.shared, &self.owner, offsets.clone())?;
         rows.iter().try_for_each(|row| writer.push(row))?;
         self.install(&mut writer, misplaced)?;
         let mut state = self.state.lock();
@@ -178,57 +189,62 @@ impl KeyIndex {
         Ok(())
     }
 
-    /// Completes a run, and replaces the runs that it covers.
-    pub(super) fn install(&self, writer: &mut RunWriter<'_>, misplaced: Option<u64>) -> io::Result<()> {
-        let (run, written) = writer.finish(misplaced)?;
+    /// Completes a file, and replaces the files that it covers.
+    pub(crate) fn install(&self, writer: &mut FileWriter<'_>, misplaced: Option<u64>) -> io::Result<()> {
+        let (index_file, written) = writer.finish(misplaced)?;
         let (vfs, path) = (&self.shared.vfs, |offsets| self.shared.path(self.owner.replica, offsets));
-        let (files, offsets) = (self.files.write(), run.offsets.clone());
+        let (files, offsets) = (self.files.write(), index_file.offsets.clone());
         if self.is_retired() {
             return Err(io::Error::new(io::ErrorKind::Interrupted, "the key index is being rebuilt"));
         }
         vfs.rename(written, &path(&offsets))?;
         let mut state = self.state.lock();
-        let [first, end] =
-            [offsets.start, offsets.end].map(|at| state.runs.partition_point(|run| run.offsets.start < at));
-        let replaced = Vec::from_iter(state.runs.splice(first..end, [run]).filter(|run| run.offsets != offsets));
+        let [first, end] = [offsets.start, offsets.end]
+            .map(|at| state.index_files.partition_point(|index_file| index_file.offsets.start < at));
+        let replaced = Vec::from_iter(
+            state.index_files.splice(first..end, [index_file]).filter(|index_file| index_file.offsets != offsets),
+        );
         drop((state, files));
         // Otherwise a power cut could keep the removals and lose the new name. A failure leaves them to the next start.
         if !replaced.is_empty() && vfs.sync_directory(&self.shared.directory).is_ok() {
-            replaced.iter().for_each(|run| drop(vfs.remove_file(&path(&run.offsets))));
+            replaced.iter().for_each(|index_file| drop(vfs.remove_file(&path(&index_file.offsets))));
         }
         Ok(())
     }
 
     /// Returns the first rows of a search if they are in memory. Otherwise only [`search`](Self::search) can tell.
-    pub(super) fn search_recent(&self, search: &Search) -> Option<Vec<Row>> {
+    pub fn search_recent(&self, search: &Search) -> Option<Vec<Row>> {
         let state = self.state.lock();
         let found = recent_rows(&state, search);
-        let is_first = search.offsets.start >= state.runs_end() || search.is_backward && !found.is_empty();
+        let is_first = search.offsets.start >= state.files_end() || search.is_backward && !found.is_empty();
         (is_first || search.offsets.is_empty()).then_some(found)
     }
 
     /// Returns the first rows of a search. Blocks.
-    pub(super) fn search(&self, search: &Search) -> io::Result<Vec<Row>> {
+    pub fn search(&self, search: &Search) -> io::Result<Vec<Row>> {
         let (_files, wanted) = (self.files.read(), search.rows());
         let state = self.state.lock();
         // Rows stay in memory for a moment after they are written.
-        let offsets = search.offsets.start.max(state.runs_end())..search.offsets.end;
-        let (mut runs, mut recent) = (state.runs.clone(), recent_rows(&state, &Search { offsets, ..search.clone() }));
+        let offsets = search.offsets.start.max(state.files_end())..search.offsets.end;
+        let (mut index_files, mut recent) =
+            (state.index_files.clone(), recent_rows(&state, &Search { offsets, ..search.clone() }));
         drop(state);
-        runs.retain(|run| {
-            run.rows > 0 && run.offsets.start < wanted.end.offset && wanted.start.offset < run.offsets.end
+        index_files.retain(|index_file| {
+            index_file.rows > 0
+                && index_file.offsets.start < wanted.end.offset
+                && wanted.start.offset < index_file.offsets.end
         });
         let mut found = Vec::new();
         if search.is_backward {
-            runs.reverse();
+            index_files.reverse();
             found.append(&mut recent);
         }
-        for run in &runs {
+        for index_file in &index_files {
             // The newest row usually decides a backward search.
             if found.len() >= if search.is_backward { 1 } else { search.rows_max } {
                 break;
             }
-            let mut reader = RunReader::new(&self.shared, &self.owner, run)?;
+            let mut reader = FileReader::new(&self.shared, &self.owner, index_file)?;
             let (mut position, step) = match search.is_backward {
                 true => (reader.position_of(&wanted.end)?.wrapping_sub(1), -1),
                 false => (reader.position_of(&wanted.start)?, 1),

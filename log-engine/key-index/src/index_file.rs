@@ -1,4 +1,4 @@
-//! A run: an immutable file with the rows of a range of offsets, sorted by key hash and then by offset.
+//! An index file: an immutable file with the rows of a range of offsets, sorted by key hash and then by offset.
 //!
 //! ```text
 //! block    4,092 bytes of content, and their CRC-32C
@@ -22,9 +22,9 @@ use quorate_log_engine::VfsFile;
 use quorate_record::{crc32c, crc32c_append};
 use siphasher::sip128::SipHasher13;
 
-use super::KeyIndexes;
+use crate::KeyIndexes;
 
-pub(super) const BLOCK_BYTES: usize = 4_096;
+pub(crate) const BLOCK_BYTES: usize = 4_096;
 const CONTENT_BYTES: usize = BLOCK_BYTES - size_of::<u32>();
 const ROW_BYTES: usize = 20;
 const ROWS_PER_BLOCK: u64 = (CONTENT_BYTES / ROW_BYTES) as u64;
@@ -35,37 +35,40 @@ const WRITE_BYTES: usize = 64 * BLOCK_BYTES;
 const INTERPOLATIONS_MAX: u32 = 4;
 
 /// 96 bits of a keyed hash. Two of a billion keys in a partition collide with a probability below 10⁻¹¹.
-pub(super) type KeyHash = [u32; 3];
+pub type KeyHash = [u32; 3];
 
 /// A record in the index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Row {
-    pub(super) hash: KeyHash,
-    pub(super) offset: u64,
+pub struct Row {
+    /// The hash of its key.
+    pub hash: KeyHash,
+    /// Its offset.
+    pub offset: u64,
     /// If true, only the log knows whether the record is visible.
-    pub(super) is_transactional: bool,
+    pub is_transactional: bool,
 }
 
 impl Row {
     /// The least row of a key at an offset.
-    pub(super) fn at(hash: KeyHash, offset: u64) -> Self {
+    pub(crate) fn at(hash: KeyHash, offset: u64) -> Self {
         Self { hash, offset, is_transactional: false }
     }
 }
 
-/// The properties that all runs of one index share.
+/// The properties that all files of one index share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Owner {
+pub struct Owner {
     /// An unsafe recovery, which may reuse offsets, gives a replica a new id.
-    pub(super) replica: ReplicaId,
+    pub(crate) replica: ReplicaId,
     /// The partition count of the topic, against which keys were checked.
-    pub(super) partitions: u32,
+    pub partitions: u32,
     /// The key of the hash, so that no producer can craft a collision.
-    pub(super) secret: [u8; 16],
+    pub(crate) secret: [u8; 16],
 }
 
 impl Owner {
-    pub(super) fn hash(&self, key: &[u8]) -> KeyHash {
+    /// Hashes a key.
+    pub fn hash(&self, key: &[u8]) -> KeyHash {
         let hash = SipHasher13::new_with_key(&self.secret).hash(key);
         [(hash.h1 >> 32) as u32, hash.h1 as u32, hash.h2 as u32]
     }
@@ -76,18 +79,19 @@ impl Owner {
     }
 }
 
-/// The description of a run.
+/// The description of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Run {
-    pub(super) offsets: Range<u64>,
-    pub(super) rows: u64,
+pub struct IndexFile {
+    /// The offsets that it covers.
+    pub offsets: Range<u64>,
+    pub(crate) rows: u64,
     /// The last record whose key belongs to another partition.
-    pub(super) misplaced: Option<u64>,
+    pub(crate) misplaced: Option<u64>,
 }
 
-impl Run {
-    /// Reads the header of a run.
-    pub(super) fn open(shared: &KeyIndexes, replica: ReplicaId, offsets: Range<u64>) -> io::Result<(Owner, Self)> {
+impl IndexFile {
+    /// Reads the header of a file.
+    pub(crate) fn open(shared: &KeyIndexes, replica: ReplicaId, offsets: Range<u64>) -> io::Result<(Owner, Self)> {
         let (file, mut block) = (shared.vfs.open_read_only(&shared.path(replica, &offsets))?, [0; BLOCK_BYTES]);
         read_block(&*file, 0, &mut block)?;
         let (mut header, mut secret) = (&block[MAGIC.len()..], [0; 16]);
@@ -95,14 +99,15 @@ impl Run {
         let owner = Owner { replica, secret, partitions: header.get_u32_le() };
         let (rows, misplaced) = (header.get_u64_le(), Some(header.get_u64_le()).filter(|offset| *offset != u64::MAX));
         verify(&owner, &offsets, 0, &block)?;
-        let run = Self { offsets, rows, misplaced };
-        if !block.starts_with(&MAGIC) || file.size()? != run.file_bytes() {
+        let index_file = Self { offsets, rows, misplaced };
+        if !block.starts_with(&MAGIC) || file.size()? != index_file.file_bytes() {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "unknown version, or wrong size"));
         }
-        Ok((owner, run))
+        Ok((owner, index_file))
     }
 
-    pub(super) fn file_bytes(&self) -> u64 {
+    /// Its size on disk.
+    pub fn file_bytes(&self) -> u64 {
         (1 + self.rows.div_ceil(ROWS_PER_BLOCK)) * BLOCK_BYTES as u64
     }
 }
@@ -123,36 +128,36 @@ fn verify(owner: &Owner, offsets: &Range<u64>, number: u64, block: &[u8; BLOCK_B
     if owner.checksum(offsets, number, content) == checksum {
         return Ok(());
     }
-    let message = format!("block {number} of the run for offsets {offsets:?} has a wrong checksum");
+    let message = format!("block {number} of the file for offsets {offsets:?} has a wrong checksum");
     Err(io::Error::new(io::ErrorKind::InvalidData, message))
 }
 
-/// An open run, with the block that was read last.
-pub(super) struct RunReader<'a> {
+/// An open file, with the block that was read last.
+pub(crate) struct FileReader<'a> {
     file: Arc<dyn VfsFile>,
     owner: &'a Owner,
-    run: &'a Run,
+    index_file: &'a IndexFile,
     /// The number of `block`; 0 if it is not valid.
     number: u64,
     block: [u8; BLOCK_BYTES],
 }
 
-impl<'a> RunReader<'a> {
-    pub(super) fn new(shared: &KeyIndexes, owner: &'a Owner, run: &'a Run) -> io::Result<Self> {
-        let file = shared.vfs.open_read_only(&shared.path(owner.replica, &run.offsets))?;
-        Ok(Self { file, owner, run, number: 0, block: [0; BLOCK_BYTES] })
+impl<'a> FileReader<'a> {
+    pub(crate) fn new(shared: &KeyIndexes, owner: &'a Owner, index_file: &'a IndexFile) -> io::Result<Self> {
+        let file = shared.vfs.open_read_only(&shared.path(owner.replica, &index_file.offsets))?;
+        Ok(Self { file, owner, index_file, number: 0, block: [0; BLOCK_BYTES] })
     }
 
     /// Returns the row at a position, or `None` beyond the last one.
-    pub(super) fn row(&mut self, position: u64) -> io::Result<Option<Row>> {
-        if position >= self.run.rows {
+    pub(crate) fn row(&mut self, position: u64) -> io::Result<Option<Row>> {
+        if position >= self.index_file.rows {
             return Ok(None);
         }
         let number = 1 + position / ROWS_PER_BLOCK;
         if self.number != number {
             self.number = 0;
             read_block(&*self.file, number, &mut self.block)?;
-            verify(self.owner, &self.run.offsets, number, &self.block)?;
+            verify(self.owner, &self.index_file.offsets, number, &self.block)?;
             self.number = number;
         }
         let mut bytes = &self.block[(position % ROWS_PER_BLOCK) as usize * ROW_BYTES..];
@@ -161,8 +166,8 @@ impl<'a> RunReader<'a> {
     }
 
     /// Returns the position of the first row that is not less than `wanted`. Usually this reads two or three blocks.
-    pub(super) fn position_of(&mut self, wanted: &Row) -> io::Result<u64> {
-        let (mut positions, mut hashes, mut steps) = (0..self.run.rows, 0..1_u64 << 32, 0);
+    pub(crate) fn position_of(&mut self, wanted: &Row) -> io::Result<u64> {
+        let (mut positions, mut hashes, mut steps) = (0..self.index_file.rows, 0..1_u64 << 32, 0);
         while !positions.is_empty() {
             let count = positions.end - positions.start;
             let guess = match steps < INTERPOLATIONS_MAX {
@@ -190,34 +195,34 @@ impl<'a> RunReader<'a> {
     }
 }
 
-/// A run that is being written under a temporary name. Dropping it deletes that file.
-pub(super) struct RunWriter<'a> {
+/// A file that is being written under a temporary name. Dropping it deletes that file.
+pub(crate) struct FileWriter<'a> {
     shared: &'a KeyIndexes,
     owner: &'a Owner,
     path: PathBuf,
     file: Arc<dyn VfsFile>,
-    run: Run,
+    index_file: IndexFile,
     buffer: Vec<u8>,
     /// The number of the block at the start of the buffer.
     number: u64,
 }
 
-impl<'a> RunWriter<'a> {
-    pub(super) fn new(shared: &'a KeyIndexes, owner: &'a Owner, offsets: Range<u64>) -> io::Result<Self> {
+impl<'a> FileWriter<'a> {
+    pub(crate) fn new(shared: &'a KeyIndexes, owner: &'a Owner, offsets: Range<u64>) -> io::Result<Self> {
         if !shared.vfs.directory_exists(&shared.directory) {
             shared.vfs.create_directory(&shared.directory)?;
         }
         let path = shared.temporary_path(owner.replica);
-        let (file, run) = (shared.vfs.create(&path)?, Run { offsets, rows: 0, misplaced: None });
-        Ok(Self { shared, owner, path, file, run, buffer: Vec::new(), number: 1 })
+        let (file, index_file) = (shared.vfs.create(&path)?, IndexFile { offsets, rows: 0, misplaced: None });
+        Ok(Self { shared, owner, path, file, index_file, buffer: Vec::new(), number: 1 })
     }
 
     /// Adds a row, which must be greater than the last one.
-    pub(super) fn push(&mut self, row: &Row) -> io::Result<()> {
+    pub(crate) fn push(&mut self, row: &Row) -> io::Result<()> {
         row.hash.iter().for_each(|part| self.buffer.put_u32_le(*part));
         self.buffer.put_u64_le(row.offset << 1 | u64::from(row.is_transactional));
-        self.run.rows += 1;
-        if self.run.rows.is_multiple_of(ROWS_PER_BLOCK) {
+        self.index_file.rows += 1;
+        if self.index_file.rows.is_multiple_of(ROWS_PER_BLOCK) {
             self.end_block();
         }
         if self.buffer.len() == WRITE_BYTES { self.write() } else { Ok(()) }
@@ -227,7 +232,7 @@ impl<'a> RunWriter<'a> {
         let before = self.buffer.len() / BLOCK_BYTES;
         self.buffer.resize(before * BLOCK_BYTES + CONTENT_BYTES, 0);
         let content = &self.buffer[before * BLOCK_BYTES..];
-        let checksum = self.owner.checksum(&self.run.offsets, self.number + before as u64, content);
+        let checksum = self.owner.checksum(&self.index_file.offsets, self.number + before as u64, content);
         self.buffer.extend(checksum);
     }
 
@@ -240,27 +245,27 @@ impl<'a> RunWriter<'a> {
         Ok(())
     }
 
-    /// Writes the header and syncs the file. Returns the run, and the path from which it must be renamed.
-    pub(super) fn finish(&mut self, misplaced: Option<u64>) -> io::Result<(Run, &Path)> {
-        if !self.run.rows.is_multiple_of(ROWS_PER_BLOCK) {
+    /// Writes the header and syncs the file. Returns the file, and the path from which it must be renamed.
+    pub(crate) fn finish(&mut self, misplaced: Option<u64>) -> io::Result<(IndexFile, &Path)> {
+        if !self.index_file.rows.is_multiple_of(ROWS_PER_BLOCK) {
             self.end_block();
         }
         self.write()?;
         self.number = 0;
         self.buffer.extend(MAGIC.iter().chain(&self.owner.secret));
         self.buffer.put_u32_le(self.owner.partitions);
-        self.buffer.put_u64_le(self.run.rows);
+        self.buffer.put_u64_le(self.index_file.rows);
         self.buffer.put_u64_le(misplaced.unwrap_or(u64::MAX));
         self.end_block();
         self.write()?;
         self.file.sync_data()?;
-        Ok((Run { misplaced, ..self.run.clone() }, &self.path))
+        Ok((IndexFile { misplaced, ..self.index_file.clone() }, &self.path))
     }
 }
 
-impl Drop for RunWriter<'_> {
+impl Drop for FileWriter<'_> {
     fn drop(&mut self) {
-        // This fails if the run was renamed.
+        // This fails if the file was renamed.
         drop(self.shared.vfs.remove_file(&self.path));
     }
 }

@@ -1,13 +1,13 @@
-//! Merging of runs. It keeps their number logarithmic, and removes the rows of deleted records.
+//! Merging of files. It keeps their number logarithmic, and removes the rows of deleted records.
 
 use std::io;
 
-use super::{
-    KeyIndex,
-    run::{Row, Run, RunReader, RunWriter},
+use crate::{
+    IndexFile, KeyIndex, Row,
+    index_file::{FileReader, FileWriter},
 };
 
-/// The maximum number of runs in one merge.
+/// The maximum number of files in one merge.
 const INPUTS_MAX: usize = 16;
 
 /// The number of rows after which a merge checks whether it is still wanted.
@@ -15,11 +15,11 @@ const CHECK_INTERVAL_ROWS: u64 = 1 << 16;
 
 /// The records that are known to be deleted.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Deleted {
+pub struct Deleted {
     /// All records before this offset.
-    pub(super) log_start_offset: u64,
+    pub log_start_offset: u64,
     /// All records before this offset but the last visible one of each key.
-    pub(super) clean_to: u64,
+    pub clean_to: u64,
 }
 
 impl Deleted {
@@ -29,31 +29,32 @@ impl Deleted {
     }
 }
 
-/// Returns the runs to merge next, if any. Expired runs become one without rows, so that the runs still begin at offset 0
+/// Returns the files to merge next, if any. Expired files become one without rows, so that the files still begin at offset 0
 /// and a lost file is noticed. Of the others, each must be more than twice as large as all later ones together.
-pub(super) fn plan(runs: &[Run], log_start_offset: u64) -> Option<&[Run]> {
-    let (expired, live) = runs.split_at(runs.partition_point(|run| run.offsets.end <= log_start_offset));
-    if expired.len() > 1 || expired.first().is_some_and(|run| run.rows > 0) {
+pub fn plan(index_files: &[IndexFile], log_start_offset: u64) -> Option<&[IndexFile]> {
+    let (expired, live) =
+        index_files.split_at(index_files.partition_point(|index_file| index_file.offsets.end <= log_start_offset));
+    if expired.len() > 1 || expired.first().is_some_and(|index_file| index_file.rows > 0) {
         return Some(expired);
     }
     let (mut later_bytes, mut first) = (0, None);
-    for (position, run) in live.iter().enumerate().rev() {
-        first = (run.file_bytes() <= 2 * later_bytes).then_some(position).or(first);
-        later_bytes += run.file_bytes();
+    for (position, index_file) in live.iter().enumerate().rev() {
+        first = (index_file.file_bytes() <= 2 * later_bytes).then_some(position).or(first);
+        later_bytes += index_file.file_bytes();
     }
     live[first?..].chunks(INPUTS_MAX).next()
 }
 
 impl KeyIndex {
-    /// Replaces consecutive runs by one. Only one merge may run at a time. Ends early unless it `is_wanted`. Blocks.
-    pub(super) fn merge(&self, runs: &[Run], deleted: Deleted, is_wanted: impl Fn() -> bool) -> io::Result<()> {
-        let Some((first, last)) = runs.first().zip(runs.last()) else { return Ok(()) };
-        let mut writer = RunWriter::new(&self.shared, &self.owner, first.offsets.start..last.offsets.end)?;
+    /// Replaces consecutive files by one. Only one merge may run at a time. Ends early unless it `is_wanted`. Blocks.
+    pub fn merge(&self, index_files: &[IndexFile], deleted: Deleted, is_wanted: impl Fn() -> bool) -> io::Result<()> {
+        let Some((first, last)) = index_files.first().zip(index_files.last()) else { return Ok(()) };
+        let mut writer = FileWriter::new(&self.shared, &self.owner, first.offsets.start..last.offsets.end)?;
         let note = |error: &io::Error| self.note_read_error(error);
         // Each input has its next row, the position of that row, and its reader.
         let mut inputs = Vec::new();
-        for run in runs.iter().filter(|run| run.offsets.end > deleted.log_start_offset) {
-            let mut reader = RunReader::new(&self.shared, &self.owner, run).inspect_err(note)?;
+        for index_file in index_files.iter().filter(|index_file| index_file.offsets.end > deleted.log_start_offset) {
+            let mut reader = FileReader::new(&self.shared, &self.owner, index_file).inspect_err(note)?;
             inputs.push((reader.row(0).inspect_err(note)?, 0, reader));
         }
         let mut previous: Option<Row> = None;
@@ -70,6 +71,6 @@ impl KeyIndex {
             *position += 1;
             (previous, *row) = (next, reader.row(*position).inspect_err(note)?);
         }
-        self.install(&mut writer, runs.iter().filter_map(|run| run.misplaced).max())
+        self.install(&mut writer, index_files.iter().filter_map(|index_file| index_file.misplaced).max())
     }
 }

@@ -1,23 +1,17 @@
 use std::{collections::BTreeSet, fs, ops::Range, path::Path, sync::Arc};
 
-use futures::FutureExt;
 use proptest::prelude::*;
 use quorate_cluster_config::ReplicaId;
 use quorate_log_engine::RealVfs;
 
-use super::{
-    BatchKeys, KeyIndex, KeyIndexes, Turns,
-    index::{Addition, Search},
-    merge::{Deleted, plan},
-    run::{BLOCK_BYTES, Row, Run},
-};
+use crate::{Addition, Deleted, IndexFile, KeyIndex, KeyIndexes, Row, Search, index_file::BLOCK_BYTES, plan};
 
 fn open(directory: &Path, replica: u64, partitions: u32) -> KeyIndex {
     KeyIndex::open(KeyIndexes::new(Arc::new(RealVfs), directory.join("keys"), 0), ReplicaId(replica), partitions, false)
         .unwrap()
 }
 
-/// Adds one record for each key, and writes a run if one is due.
+/// Adds one record for each key, and writes a file if one is due.
 fn add(index: &KeyIndex, keys: impl IntoIterator<Item = u16>) -> Vec<Row> {
     let row = |(offset, key): (u64, u16)| Row::at(index.owner.hash(&key.to_le_bytes()), offset);
     let rows: Vec<Row> = (index.end()..).zip(keys).map(row).collect();
@@ -28,9 +22,9 @@ fn add(index: &KeyIndex, keys: impl IntoIterator<Item = u16>) -> Vec<Row> {
 }
 
 fn merge_all(index: &KeyIndex, deleted: Deleted) {
-    let next = || plan(&index.state.lock().runs, deleted.log_start_offset).map(<[Run]>::to_vec);
-    while let Some(runs) = next() {
-        index.merge(&runs, deleted, || true).unwrap();
+    let next = || plan(&index.index_files(), deleted.log_start_offset).map(<[IndexFile]>::to_vec);
+    while let Some(index_files) = next() {
+        index.merge(&index_files, deleted, || true).unwrap();
     }
 }
 
@@ -79,16 +73,19 @@ proptest! {
 }
 
 #[test]
-fn merges_keep_few_runs_of_about_twenty_bytes_a_record() {
+fn merges_keep_few_files_of_about_twenty_bytes_a_record() {
     let directory = tempfile::tempdir().unwrap();
     let index = open(directory.path(), 1, 1);
     for _ in 0..40 {
         add(&index, 0..1_000);
         merge_all(&index, Deleted::default());
     }
-    let runs = index.state.lock().runs.clone();
-    assert!(runs.len() <= 4 && runs.len() == files(directory.path()).len(), "{runs:?}");
-    assert!((20 * 40_000..21 * 40_000).contains(&runs.iter().map(Run::file_bytes).sum::<u64>()), "{runs:?}");
+    let index_files = index.index_files();
+    assert!(index_files.len() <= 4 && index_files.len() == files(directory.path()).len(), "{index_files:?}");
+    assert!(
+        (20 * 40_000..21 * 40_000).contains(&index_files.iter().map(IndexFile::file_bytes).sum::<u64>()),
+        "{index_files:?}"
+    );
 }
 
 #[test]
@@ -100,11 +97,11 @@ fn merges_remove_the_rows_of_trimmed_and_superseded_records() {
     assert_eq!(offsets_of(&index, 7, 0..500, false).unwrap(), [307, 407]);
     assert_eq!(files(directory.path()), ["1-0-100.keys", "1-100-500.keys"].map(String::from).into());
     merge_all(&index, Deleted { log_start_offset: 500, clean_to: 0 });
-    assert_eq!(open(directory.path(), 1, 1).state.lock().runs, [Run { offsets: 0..500, rows: 0, misplaced: None }]);
+    assert_eq!(open(directory.path(), 1, 1).index_files(), [IndexFile { offsets: 0..500, rows: 0, misplaced: None }]);
 }
 
 #[test]
-fn an_index_reopens_up_to_its_first_lost_run() {
+fn an_index_reopens_up_to_its_first_lost_file() {
     let directory = tempfile::tempdir().unwrap();
     let index = open(directory.path(), 1, 1);
     (0..3).for_each(|_| drop(add(&index, 0..100)));
@@ -114,7 +111,7 @@ fn an_index_reopens_up_to_its_first_lost_run() {
     assert_eq!(open(directory.path(), 1, 1).end(), 100);
     assert_eq!(files(directory.path()), ["1-0-100.keys".to_owned()].into());
     fs::copy(directory.path().join("keys/1-0-100.keys"), directory.path().join("keys/2-0-100.keys")).unwrap();
-    assert_eq!(open(directory.path(), 2, 1).end(), 0, "the run of another replica");
+    assert_eq!(open(directory.path(), 2, 1).end(), 0, "the file of another replica");
     assert_eq!(open(directory.path(), 1, 2).end(), 0, "another partition count");
 }
 
@@ -128,23 +125,4 @@ fn a_damaged_block_is_an_error_and_never_a_missing_row() {
     bytes[BLOCK_BYTES + 5] ^= 1;
     fs::write(&path, bytes).unwrap();
     assert!((0..100).all(|key| offsets_of(&index, key, 0..100, false).is_err()));
-}
-
-#[test]
-fn a_turn_waits_only_for_earlier_ones_with_its_key_and_a_condition() {
-    let turns = Arc::new(Turns::default());
-    let plain = turns.plain(BatchKeys::Known(vec![1, 2])).now_or_never().unwrap();
-    let other = turns.conditional(3).now_or_never().unwrap();
-    assert!(turns.plain(BatchKeys::Known(vec![1])).now_or_never().is_some(), "neither has a condition");
-    assert!(turns.conditional(3).now_or_never().is_none());
-    assert!(turns.plain(BatchKeys::Unknown).now_or_never().is_none());
-    drop(other);
-
-    let (mut first, mut second) = (Box::pin(turns.conditional(2)), Box::pin(turns.plain(BatchKeys::Known(vec![2]))));
-    assert!((&mut first).now_or_never().is_none() && (&mut second).now_or_never().is_none());
-    drop(plain);
-    let first = first.now_or_never().unwrap();
-    assert!((&mut second).now_or_never().is_none());
-    drop(first);
-    assert!(second.now_or_never().is_some());
 }

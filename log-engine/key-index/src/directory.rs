@@ -23,19 +23,19 @@ const RECENT_ROWS_MAX: u64 = 1 << 17;
 /// The resources of all key indexes of a node.
 #[derive(Debug)]
 pub struct KeyIndexes {
-    pub(super) vfs: Arc<dyn Vfs>,
-    pub(super) directory: PathBuf,
+    pub(crate) vfs: Arc<dyn Vfs>,
+    pub(crate) directory: PathBuf,
     memory_bytes: u64,
     /// The number of indexes that share the memory.
-    pub(super) open: AtomicU64,
+    pub(crate) open: AtomicU64,
 }
 
 /// A file in the directory.
-pub(super) struct ListedFile {
-    pub(super) path: PathBuf,
-    pub(super) replica: ReplicaId,
-    /// The offsets of its run; `None` for a file that was not completed.
-    pub(super) offsets: Option<Range<u64>>,
+pub(crate) struct ListedFile {
+    pub(crate) path: PathBuf,
+    pub(crate) replica: ReplicaId,
+    /// The offsets that it covers; `None` for a file that was not completed.
+    pub(crate) offsets: Option<Range<u64>>,
 }
 
 impl KeyIndexes {
@@ -53,21 +53,21 @@ impl KeyIndexes {
     }
 
     /// Returns the number of rows that one index may keep in memory.
-    pub(super) fn recent_rows_max(&self) -> usize {
+    pub(crate) fn recent_rows_max(&self) -> usize {
         let share = self.memory_bytes / self.open.load(Relaxed).max(1) / ROW_MEMORY_BYTES;
         share.clamp(RECENT_ROWS_MIN, RECENT_ROWS_MAX) as usize
     }
 
-    pub(super) fn path(&self, replica: ReplicaId, offsets: &Range<u64>) -> PathBuf {
+    pub(crate) fn path(&self, replica: ReplicaId, offsets: &Range<u64>) -> PathBuf {
         self.directory.join(format!("{replica}-{}-{}.keys", offsets.start, offsets.end))
     }
 
     /// Returns an unused path for a file that is being written.
-    pub(super) fn temporary_path(&self, replica: ReplicaId) -> PathBuf {
+    pub(crate) fn temporary_path(&self, replica: ReplicaId) -> PathBuf {
         self.directory.join(format!("{replica}-{:x}.tmp", rand::random::<u64>()))
     }
 
-    pub(super) fn list(&self) -> io::Result<Vec<ListedFile>> {
+    pub(crate) fn list(&self) -> io::Result<Vec<ListedFile>> {
         let names = match self.vfs.list(&self.directory) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             names => names?,
