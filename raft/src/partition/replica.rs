@@ -14,11 +14,11 @@ use quorate_record::BatchHeader;
 
 use super::{
     PartitionMachine, PartitionRecovery,
-    archived::Archived,
     compaction::CleanerState,
     erasure::RebuiltCheckpoint,
     expiry::Departures,
     key_index::Turns,
+    read::{Archived, RunTables},
     retain::{FirstTimes, SegmentSpans},
     transactions::{Enlisted, Enlistments},
 };
@@ -180,6 +180,7 @@ pub struct PartitionReplica {
     pub(super) cleaner: Mutex<CleanerState>,
     pub(super) rebuilt_checkpoint: RebuiltCheckpoint,
     pub(super) enlistments: Mutex<Enlistments>,
+    pub(super) run_tables: RunTables,
     pub(super) key_indexes: Arc<KeyIndexes>,
     /// Present once it was needed.
     pub(super) key_index: tokio::sync::Mutex<Option<Arc<KeyIndex>>>,
@@ -230,6 +231,7 @@ impl PartitionReplica {
             enlistments,
             key_indexes: environment.key_indexes.clone(),
             key_index,
+            run_tables: RunTables::default(),
             indexing,
             turns,
             archived: Archived::new(environment),

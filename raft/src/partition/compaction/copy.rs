@@ -12,12 +12,11 @@ use super::{
     mark::Dead,
     pass::{Pass, PassError, off_thread},
     scan::Scan,
-    survivors::StoredBatch,
 };
-use crate::replica::ProposalResult;
-
-/// The size of a `Survivors` entry. Four fit into a default fetch, and into a request to a follower.
-pub(super) const ENTRY_BYTES_MAX: usize = 255 << 10;
+use crate::{
+    partition::read::{ENTRY_BYTES_MAX, StoredBatch},
+    replica::ProposalResult,
+};
 
 /// Assembles the entries of a run. It moves to a blocking thread for each read.
 #[derive(Debug, Default)]

@@ -9,8 +9,8 @@ use super::{
     key_map::KeyMap,
     pass::{Pass, PassError, off_thread},
     scan::Scan,
-    survivors::StoredBatch,
 };
+use crate::partition::read::StoredBatch;
 
 /// A set of the numbers in a range.
 #[derive(Debug, Default)]

@@ -5,23 +5,17 @@
 
 mod copy;
 mod key_map;
-mod lookups;
 mod mark;
 mod pass;
 mod plan;
-mod read;
 mod retain;
 mod scan;
 mod seal;
 mod sizes;
 mod status;
-mod survivors;
 
-pub(super) use lookups::select;
 pub use pass::{CleanerLimits, PassError, PassSummary};
 pub use plan::PassReason;
-pub(super) use read::release_surplus;
-pub use read::{CompactedRange, Fetched};
 pub(super) use sizes::share;
 pub(super) use status::CleanerState;
 pub use status::CompactionStatus;

@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use quorate_partition_state::compaction::Run;
 
-use super::{pass::Pass, survivors::StoredBatch};
-use crate::cold_reads::FetchError;
+use super::pass::Pass;
+use crate::{cold_reads::FetchError, partition::read::StoredBatch};
 
 /// The bytes per read.
 const CHUNK_BYTES: usize = 1 << 20;

@@ -6,11 +6,10 @@ use quorate_partition_state::compaction::Step;
 use tokio::time::timeout;
 
 use super::{
-    copy::ENTRY_BYTES_MAX,
     pass::{Pass, PassError},
     plan::PassReason,
 };
-use crate::partition::PartitionReplica;
+use crate::partition::{PartitionReplica, read::ENTRY_BYTES_MAX};
 
 /// The time for which a pass keeps its cleaner while it waits.
 const WAIT_MAX: Duration = Duration::from_secs(5);

@@ -3,15 +3,11 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     ops::Range,
-    sync::Arc,
     time::{Duration, Instant},
 };
 
 use quorate_log_engine::FrameKind;
-use quorate_partition_state::{
-    Outcome,
-    compaction::{Row, Step},
-};
+use quorate_partition_state::{Outcome, compaction::Step};
 
 use super::sizes::Sizes;
 use crate::{
@@ -31,8 +27,6 @@ pub(in crate::partition) struct CleanerState {
     pub(super) progress: Option<(u64, u64)>,
     pub(super) failure: Option<String>,
     pub(super) postponed_seal: Option<super::seal::PostponedSeal>,
-    /// The most recently read tables, by log index.
-    pub(super) tables: VecDeque<(u64, Arc<[Row]>)>,
     /// The total size of all `Survivors` entries before a segment, by segment number.
     pub(super) survivor_bytes: BTreeMap<u64, u64>,
     /// The leader time of the first record from an offset on, by generation and offset.

@@ -10,13 +10,14 @@ use quorate_log_engine::FrameKind;
 use quorate_partition_state::{Append, Outcome};
 use quorate_record::{BatchHeader, hash_of_key};
 
-use super::{
-    Turn,
-    read::{Found, KeyView},
-};
+use super::Turn;
 use crate::{
     cold_reads::FetchError,
-    partition::{Appended, LookupError, PartitionReplica, machine::Committed},
+    partition::{
+        Appended, LookupError, PartitionReplica,
+        machine::Committed,
+        read::{Found, KeyView},
+    },
 };
 
 #[cfg(feature = "planted-bugs")]

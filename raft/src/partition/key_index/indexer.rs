@@ -33,12 +33,12 @@ pub struct KeyIndexStatus {
     pub misplaced: Option<u64>,
 }
 
-pub(super) fn unusable(error: io::Error) -> FetchError {
+pub(in crate::partition) fn unusable(error: io::Error) -> FetchError {
     FetchError::BrokenOff(format!("the key index is unusable: {error}"))
 }
 
 /// Calls `visit` with the offset and the key of each record that has one. Records that no reader can decode have none.
-pub(super) fn for_each_key_of(frame: &Frame, mut visit: impl FnMut(u64, &[u8])) {
+pub(in crate::partition) fn for_each_key_of(frame: &Frame, mut visit: impl FnMut(u64, &[u8])) {
     let Some((stamp, header)) = frame.stamp.zip(BatchHeader::parse(&frame.payload).ok()) else { return };
     drop(for_each_key(&frame.payload, |offset, key, _| {
         key.into_iter().for_each(|key| visit(stamp.base_offset + offset.abs_diff(header.base_offset), key));
@@ -129,7 +129,7 @@ impl PartitionReplica {
     }
 
     /// Returns the key index. Opens it at the first call, and begins a new one if it is damaged.
-    pub(super) async fn key_index(&self, partitions: u32) -> Result<Arc<KeyIndex>, FetchError> {
+    pub(in crate::partition) async fn key_index(&self, partitions: u32) -> Result<Arc<KeyIndex>, FetchError> {
         let mut current = self.key_index.lock().await;
         if let Some(index) =
             current.as_ref().filter(|index| !index.is_retired() && index.owner.partitions == partitions)
@@ -143,7 +143,7 @@ impl PartitionReplica {
     }
 
     /// Indexes the next batches, unless the index has reached `end`, which must be committed.
-    pub(super) async fn index_step(&self, index: &Arc<KeyIndex>, end: u64) -> Result<(), FetchError> {
+    pub(in crate::partition) async fn index_step(&self, index: &Arc<KeyIndex>, end: u64) -> Result<(), FetchError> {
         let _indexing = self.indexing.lock().await;
         if index.is_filled_to(1) {
             self.flush(index).await?;
@@ -204,7 +204,7 @@ impl PartitionReplica {
     }
 
     /// Runs work that decodes batches, on another thread if it may take long.
-    pub(super) async fn decode<T: Send + 'static>(
+    pub(in crate::partition) async fn decode<T: Send + 'static>(
         &self,
         frames: Vec<Frame>,
         work: impl FnOnce(&[Frame]) -> T + Send + 'static,

@@ -1,9 +1,8 @@
-//! Transactions in one partition: the reads that leave them out, and the leader's part in them.
+//! The part of a partition's leader in transactions.
 //!
 //! `docs/internals/transactions.md` explains the design. The coordinators decide the outcomes.
 
 mod leader;
-mod read;
 
 pub(super) use leader::Enlistments;
 pub use leader::{Enlisted, Marker, ProducerStatus};

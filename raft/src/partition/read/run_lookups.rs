@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use quorate_log_engine::{RecordTime, TimedRecord, record_timestamps};
 use quorate_partition_state::compaction::{Contents, Row, Run};
 
-use super::{copy::ENTRY_BYTES_MAX, survivors::StoredBatch};
+use super::{ENTRY_BYTES_MAX, StoredBatch};
 use crate::{
     cold_reads::FetchError,
     partition::{PartitionReplica, machine::Committed},

@@ -10,10 +10,13 @@ use quorate_key_index::{KeyHash, KeyIndex, Row, Search};
 use quorate_log_engine::Frame;
 use quorate_record::retain_records;
 
-use super::indexer::{for_each_key_of, unusable};
 use crate::{
     cold_reads::FetchError,
-    partition::{Fetched, PartitionReplica, machine::Committed},
+    partition::{
+        Fetched, PartitionReplica,
+        key_index::{for_each_key_of, unusable},
+        machine::Committed,
+    },
 };
 
 /// The number of rows per search.
@@ -62,7 +65,7 @@ impl KeyRecords {
 }
 
 /// What the log has at the offset of a row.
-pub(super) enum Found {
+pub(in crate::partition) enum Found {
     Visible(Frame),
     /// A batch with these offsets, of an aborted transaction.
     Aborted(Range<u64>),
@@ -71,9 +74,9 @@ pub(super) enum Found {
 }
 
 /// One key in one applied state of the partition.
-pub(super) struct KeyView<'a> {
+pub(in crate::partition) struct KeyView<'a> {
     replica: &'a PartitionReplica,
-    pub(super) committed: &'a Committed,
+    pub(in crate::partition) committed: &'a Committed,
     index: Arc<KeyIndex>,
     key: &'a Bytes,
     hash: KeyHash,
@@ -118,7 +121,7 @@ impl PartitionReplica {
     }
 
     /// Brings the index up to an applied state, and returns the view of a key in it.
-    pub(super) async fn view_key<'a>(
+    pub(in crate::partition) async fn view_key<'a>(
         &'a self,
         committed: &'a Committed,
         partitions: u32,
@@ -218,7 +221,7 @@ impl KeyView<'_> {
     }
 
     /// Returns the offset of the key's first record in an open transaction.
-    pub(super) async fn first_open(&self) -> Result<Option<u64>, FetchError> {
+    pub(in crate::partition) async fn first_open(&self) -> Result<Option<u64>, FetchError> {
         let mut offsets = self.committed.stable_end()..self.committed.high_watermark;
         while !offsets.is_empty() {
             let rows = self.rows(offsets.clone(), false).await?;
@@ -240,7 +243,7 @@ impl KeyView<'_> {
 
     /// Returns the offset of the key's last visible record in these offsets, which must not be part of an open
     /// transaction. Also returns its batch, if that is `wanted` or had to be read.
-    pub(super) async fn last(
+    pub(in crate::partition) async fn last(
         &self,
         mut offsets: Range<u64>,
         is_wanted: bool,
@@ -279,7 +282,11 @@ impl KeyView<'_> {
     }
 
     /// Returns the first retained rows of the key in these offsets, from either end. Empty only if there are none.
-    pub(super) async fn rows(&self, offsets: Range<u64>, is_backward: bool) -> Result<Vec<Row>, FetchError> {
+    pub(in crate::partition) async fn rows(
+        &self,
+        offsets: Range<u64>,
+        is_backward: bool,
+    ) -> Result<Vec<Row>, FetchError> {
         let offsets = offsets.start.max(self.committed.log_start_offset)..offsets.end;
         let (start, rows_max) = (offsets.start, if is_backward { 4 } else { ROWS_PER_SEARCH });
         let search = Search { hash: self.hash, offsets, is_backward, rows_max };
@@ -299,7 +306,7 @@ impl KeyView<'_> {
     }
 
     /// Reads the batch that holds an offset.
-    pub(super) async fn find(&self, offset: u64) -> Result<Found, FetchError> {
+    pub(in crate::partition) async fn find(&self, offset: u64) -> Result<Found, FetchError> {
         let frame = self.replica.read_at(self.committed, offset, 1).await?.frames.into_iter().next();
         let start = frame.as_ref().and_then(|frame| frame.stamp).map(|stamp| stamp.base_offset);
         let Some((frame, start)) = frame.zip(start.filter(|start| *start <= offset)) else { return Ok(Found::Removed) };

@@ -4,14 +4,14 @@
 //! reads them. The log then returns later entries without an error. So every read checks the index or offset that it
 //! gets, and starts again with the newer state. *What cannot be read is an error, never a gap.*
 
-use std::sync::Arc;
+use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
 use quorate_archive::Seek;
 use quorate_log_engine::{Frame, FrameKind, ReadPlan, ReadStart};
 use quorate_partition_state::compaction::{Row, Run, Step};
 
-use super::survivors::{StoredBatch, batches_of};
+use super::{StoredBatch, survivors::batches_of};
 use crate::{
     cold_reads::FetchError,
     log_store::OUTDATED_READS_MAX,
@@ -20,6 +20,9 @@ use crate::{
 
 /// The number of run tables that a replica keeps in memory. Each has about 8 KiB.
 const TABLES_CACHED: usize = 4;
+
+/// The most recently read tables, by log index.
+pub(in crate::partition) type RunTables = parking_lot::Mutex<VecDeque<(u64, Arc<[Row]>)>>;
 
 /// The result of [`PartitionReplica::read_sparse`].
 #[derive(Clone, Debug, Default)]
@@ -111,7 +114,7 @@ impl PartitionReplica {
     }
 
     /// Reads original batches from the one that holds `offset` on. Empty only at the high watermark or beyond.
-    pub(super) async fn read_originals(
+    pub(in crate::partition) async fn read_originals(
         &self,
         committed: &Committed,
         offset: u64,
@@ -134,7 +137,7 @@ impl PartitionReplica {
     }
 
     /// Reads batches of a run from the first one with a record at or after `offset` on. The run must have one.
-    pub(super) async fn read_run(
+    pub(in crate::partition) async fn read_run(
         &self,
         run: &Run,
         offset: u64,
@@ -171,9 +174,9 @@ impl PartitionReplica {
     }
 
     /// Returns the rows of the entries of a run.
-    pub(super) async fn table(&self, run: &Run) -> Result<Arc<[Row]>, FetchError> {
+    pub(in crate::partition) async fn table(&self, run: &Run) -> Result<Arc<[Row]>, FetchError> {
         let index = run.table_index;
-        if let Some((_, table)) = self.cleaner.lock().tables.iter().find(|(cached, _)| *cached == index) {
+        if let Some((_, table)) = self.run_tables.lock().iter().find(|(cached, _)| *cached == index) {
             return Ok(table.clone());
         }
         let frames = self.frames(ReadStart::Index(index), index + 1, 1).await?;
@@ -183,7 +186,7 @@ impl PartitionReplica {
             return Err(FetchError::BrokenOff(format!("entry {index} does not contain the table of a run")));
         };
         let table: Arc<[Row]> = replace.table.into();
-        let tables = &mut self.cleaner.lock().tables;
+        let mut tables = self.run_tables.lock();
         tables.truncate(TABLES_CACHED - 1);
         tables.push_front((index, table.clone()));
         Ok(table)
@@ -216,7 +219,7 @@ fn begins_at(batches: &[Frame], offset: u64) -> bool {
 }
 
 /// Copies the parts if they would keep more than twice their size in memory, out of `read_bytes`.
-pub(in crate::partition) fn release_surplus<'a>(parts: impl Iterator<Item = &'a mut Bytes>, read_bytes: usize) {
+pub(super) fn release_surplus<'a>(parts: impl Iterator<Item = &'a mut Bytes>, read_bytes: usize) {
     let parts: smallvec::SmallVec<[&mut Bytes; 16]> = parts.collect();
     if read_bytes > 2 * parts.iter().map(|part| part.len()).sum::<usize>() {
         parts.into_iter().for_each(|part| *part = Bytes::copy_from_slice(part));

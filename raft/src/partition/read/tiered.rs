@@ -12,11 +12,12 @@ use quorate_cluster_config::{ClusterId, GroupId};
 use quorate_log_engine::{Frame, ReadStart, RecordTime, SegmentInfo, TimedRecord, record_timestamps};
 use tokio::time::timeout;
 
+use super::run_lookups::select;
 use crate::{
     clock::AgreedTime,
     cold_reads::FetchError,
     environment::Environment,
-    partition::{PartitionReplica, compaction::select, machine::Committed},
+    partition::{PartitionReplica, machine::Committed},
     retention::{Retention, is_due},
 };
 

@@ -6,9 +6,10 @@ use quorate_archive::Seek;
 use quorate_log_engine::{Frame, FrameKind};
 use quorate_partition_state::transactions::{Aborted, decode_aborts};
 
+use super::fetch::release_surplus;
 use crate::{
     cold_reads::FetchError,
-    partition::{CompactedRange, Fetched, PartitionReplica, compaction::release_surplus, machine::Committed},
+    partition::{CompactedRange, Fetched, PartitionReplica, machine::Committed},
 };
 
 /// The offsets of aborted transactions, by number.

@@ -3,8 +3,13 @@
 
 use quorate_log_engine::{ReadStart, RecordTime, SegmentInfo, TimeLookupStep, TimedRecord};
 
-use super::{LookupError, PartitionReplica, compaction::select, machine::Committed};
-use crate::{cold_reads::FetchError, log_store::OUTDATED_READS_MAX, replica::ProposeError};
+use super::run_lookups::select;
+use crate::{
+    cold_reads::FetchError,
+    log_store::OUTDATED_READS_MAX,
+    partition::{LookupError, PartitionReplica, machine::Committed},
+    replica::ProposeError,
+};
 
 /// Bytes per read when an offset is looked up by leader time.
 const LOOKUP_BYTES: usize = 64 << 10;
@@ -78,7 +83,11 @@ impl PartitionReplica {
     }
 
     /// As [`offset_at_time`](Self::offset_at_time), in one applied state.
-    pub(super) async fn first_offset_at(&self, committed: &Committed, time_ms: i64) -> Result<Option<u64>, FetchError> {
+    pub(in crate::partition) async fn first_offset_at(
+        &self,
+        committed: &Committed,
+        time_ms: i64,
+    ) -> Result<Option<u64>, FetchError> {
         let is_late_enough = |leader_time_ms| leader_time_ms >= time_ms;
         if let Some(found) =
             self.leader_time_in_runs(committed, committed.log_start_offset, is_late_enough).await?.found

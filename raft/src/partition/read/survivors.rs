@@ -11,17 +11,19 @@ use quorate_record::BatchHeader;
 
 use crate::cold_reads::FetchError;
 
+/// The size of a `Survivors` entry. Four fit into a default fetch, and into a request to a follower.
+pub(in crate::partition) const ENTRY_BYTES_MAX: usize = 255 << 10;
 const TIME_SIZE: usize = size_of::<i64>();
 
 /// A committed batch, from a run or from its original entry.
 #[derive(Clone, Debug)]
-pub(super) struct StoredBatch {
+pub(in crate::partition) struct StoredBatch {
     /// The log index of the entry that holds it.
-    pub(super) index: u64,
-    pub(super) leader_time_ms: i64,
-    pub(super) header: BatchHeader,
+    pub(in crate::partition) index: u64,
+    pub(in crate::partition) leader_time_ms: i64,
+    pub(in crate::partition) header: BatchHeader,
     /// The batch, with its offset and leader epoch.
-    pub(super) bytes: Bytes,
+    pub(in crate::partition) bytes: Bytes,
 }
 
 fn malformed(index: u64, error: &dyn std::fmt::Display) -> FetchError {
@@ -29,13 +31,13 @@ fn malformed(index: u64, error: &dyn std::fmt::Display) -> FetchError {
 }
 
 impl StoredBatch {
-    pub(super) fn new(index: u64, leader_time_ms: i64, bytes: Bytes) -> Result<Self, FetchError> {
+    pub(in crate::partition) fn new(index: u64, leader_time_ms: i64, bytes: Bytes) -> Result<Self, FetchError> {
         let header = BatchHeader::parse(&bytes).map_err(|error| malformed(index, &error))?;
         Ok(Self { index, leader_time_ms, header, bytes })
     }
 
     /// Returns the batch of a frame that has a stamp.
-    pub(super) fn of_frame(frame: Frame) -> Result<Self, FetchError> {
+    pub(in crate::partition) fn of_frame(frame: Frame) -> Result<Self, FetchError> {
         let bytes = match frame.stamped_batch() {
             // Frames in memory have the bytes that the producer sent.
             Some((head, rest)) if !frame.payload.starts_with(&head) => [&head[..], &rest].concat().into(),
@@ -45,7 +47,7 @@ impl StoredBatch {
     }
 
     /// Returns the batch in the form in which readers get original batches.
-    pub(super) fn to_frame(&self) -> Frame {
+    pub(in crate::partition) fn to_frame(&self) -> Frame {
         Frame {
             kind: FrameKind::KafkaBatch,
             term: self.header.leader_epoch.unsigned_abs().into(),
@@ -58,20 +60,20 @@ impl StoredBatch {
         }
     }
 
-    pub(super) fn first_offset(&self) -> u64 {
+    pub(in crate::partition) fn first_offset(&self) -> u64 {
         self.header.base_offset.unsigned_abs()
     }
 
-    pub(super) fn next_offset(&self) -> u64 {
+    pub(in crate::partition) fn next_offset(&self) -> u64 {
         self.header.next_offset().unsigned_abs()
     }
 
-    pub(super) fn record_count(&self) -> u64 {
+    pub(in crate::partition) fn record_count(&self) -> u64 {
         self.header.record_count.unsigned_abs().into()
     }
 
     /// Decompresses the batch if its producer has declared no greatest timestamp.
-    pub(super) fn contents(&self) -> Contents {
+    pub(in crate::partition) fn contents(&self) -> Contents {
         let BatchHeader { base_timestamp, max_timestamp, .. } = self.header;
         let found = || record_timestamps(&self.to_frame()).map(|(_, time_ms)| time_ms).max().unwrap_or(base_timestamp);
         let timestamp_ms = if max_timestamp >= base_timestamp { max_timestamp } else { found() };
@@ -79,18 +81,18 @@ impl StoredBatch {
     }
 
     /// The bytes that it takes in a `Survivors` entry.
-    pub(super) fn size(&self) -> usize {
+    pub(in crate::partition) fn size(&self) -> usize {
         TIME_SIZE + self.bytes.len()
     }
 
-    pub(super) fn put(&self, payload: &mut BytesMut) {
+    pub(in crate::partition) fn put(&self, payload: &mut BytesMut) {
         payload.put_i64_le(self.leader_time_ms);
         payload.put_slice(&self.bytes);
     }
 }
 
 /// Returns the batches of a `Survivors` entry. They share its memory.
-pub(super) fn batches_of(frame: &Frame) -> Result<Vec<StoredBatch>, FetchError> {
+pub(in crate::partition) fn batches_of(frame: &Frame) -> Result<Vec<StoredBatch>, FetchError> {
     let (index, mut payload, mut batches) = (frame.index, frame.payload.clone(), Vec::new());
     while payload.has_remaining() {
         let leader_time_ms = payload.try_get_i64_le().map_err(|error| malformed(index, &error))?;

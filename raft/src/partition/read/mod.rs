@@ -1,0 +1,20 @@
+//! Reads and lookups of committed records, wherever they are: in their original entries, in compacted runs or in the
+//! archive.
+//!
+//! Compaction and retention call this module, never the reverse.
+
+mod fetch;
+mod keys;
+mod lookups;
+mod run_lookups;
+mod survivors;
+mod tiered;
+mod transactions;
+
+pub(super) use fetch::RunTables;
+pub use fetch::{CompactedRange, Fetched};
+pub(super) use keys::{Found, KeyView};
+pub use keys::{KeyQuery, KeyRecords};
+pub use lookups::EpochEnd;
+pub(super) use survivors::{ENTRY_BYTES_MAX, StoredBatch};
+pub(super) use tiered::Archived;
