@@ -29,7 +29,6 @@ mod quarantine;
 mod repair;
 mod replacement;
 mod replica;
-mod retention;
 mod runtime;
 mod snapshots;
 mod state_machine;
@@ -54,7 +53,7 @@ pub use open::ReplicaOpenError;
 pub use partition::{
     AppendError, AppendKind, AppendTicket, Appended, BatchKeys, CleanerLimits, CompactedRange, CompactionStatus, Cut,
     Enlisted, EpochEnd, Fetched, KeyCheck, KeyIndexStatus, KeyQuery, KeyRecords, LogRestore, LookupError, Marker,
-    PartitionReplica, PassError, PassReason, PassSummary, ProducerStatus, Turn,
+    PartitionReplica, PassError, PassReason, PassSummary, ProducerStatus, Retention, Turn, is_due,
 };
 pub use quorate_key_index::KeyIndexes;
 pub use quorate_partition_state::{
@@ -66,7 +65,6 @@ pub use replacement::{
     GroupMembers, GroupProgress, MemberProgress, Replacement, ReplacementStep, StepError, StepProgress,
 };
 pub use replica::{ProposalResult, ProposeError, Proposed, RaftReplica};
-pub use retention::{Retention, is_due};
 pub use runtime::mpsc::{NotSent, Receiver, Sender, queue};
 pub use status::{RaftStatus, Role};
 pub use store::{

@@ -3,16 +3,15 @@
 mod ages;
 mod archived;
 mod compaction;
-mod erasure;
+mod control_entries;
 mod expiry;
 mod forgotten;
 mod key_index;
 mod machine;
-mod maintenance;
 mod read;
 mod recovery;
 mod replica;
-mod retain;
+mod retention;
 mod retries;
 mod transactions;
 
@@ -23,4 +22,5 @@ pub(crate) use machine::PartitionMachine;
 pub use read::{CompactedRange, EpochEnd, Fetched, KeyQuery, KeyRecords};
 pub(crate) use recovery::PartitionRecovery;
 pub use replica::{AppendError, AppendKind, AppendTicket, Appended, LookupError, PartitionReplica};
+pub use retention::{Retention, is_due};
 pub use transactions::{Enlisted, Marker, ProducerStatus};

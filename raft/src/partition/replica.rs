@@ -15,11 +15,10 @@ use quorate_record::BatchHeader;
 use super::{
     PartitionMachine, PartitionRecovery,
     compaction::CleanerState,
-    erasure::RebuiltCheckpoint,
     expiry::Departures,
     key_index::Turns,
     read::{Archived, RunTables},
-    retain::{FirstTimes, SegmentSpans},
+    retention::{FirstTimes, RebuiltCheckpoint, SegmentSpans},
     transactions::{Enlisted, Enlistments},
 };
 use crate::{

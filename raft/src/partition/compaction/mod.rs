@@ -8,7 +8,6 @@ mod key_map;
 mod mark;
 mod pass;
 mod plan;
-mod retain;
 mod scan;
 mod seal;
 mod sizes;

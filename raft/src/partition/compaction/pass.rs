@@ -22,9 +22,8 @@ use super::{
 use crate::{
     catch_up::CatchUp,
     cold_reads::FetchError,
-    partition::{PartitionReplica, machine::Committed},
+    partition::{PartitionReplica, machine::Committed, retention::ms},
     replica::{ProposalResult, ProposeError},
-    retention::ms,
     types::{Applied, Proposal},
 };
 

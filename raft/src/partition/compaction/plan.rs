@@ -6,7 +6,7 @@ use quorate_cluster_config::CompactionPolicy;
 use quorate_partition_state::compaction::Compaction;
 
 use super::sizes::Sizes;
-use crate::retention::ms;
+use crate::partition::retention::ms;
 
 /// The reason for a pass, the most urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -17,4 +17,4 @@ pub(super) use keys::{Found, KeyView};
 pub use keys::{KeyQuery, KeyRecords};
 pub use lookups::EpochEnd;
 pub(super) use survivors::{ENTRY_BYTES_MAX, StoredBatch};
-pub(super) use tiered::Archived;
+pub(super) use tiered::{Archived, STORE_WAIT_MAX};

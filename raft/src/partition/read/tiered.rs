@@ -1,4 +1,4 @@
-//! Reads, lookups and retention of the entries of a tiered topic that have left this replica's disk.
+//! Reads and lookups of the entries of a tiered topic that have left this replica's disk.
 
 use std::{
     cmp::Reverse,
@@ -13,16 +13,10 @@ use quorate_log_engine::{Frame, ReadStart, RecordTime, SegmentInfo, TimedRecord,
 use tokio::time::timeout;
 
 use super::run_lookups::select;
-use crate::{
-    clock::AgreedTime,
-    cold_reads::FetchError,
-    environment::Environment,
-    partition::{PartitionReplica, machine::Committed},
-    retention::{Retention, is_due},
-};
+use crate::{cold_reads::FetchError, environment::Environment, partition::PartitionReplica};
 
 /// The time for which a read or a retention check waits for the store. The download continues.
-const WAIT_MAX: Duration = Duration::from_secs(5);
+pub(in crate::partition) const STORE_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// A replica's access to the archive.
 #[derive(Debug)]
@@ -44,7 +38,7 @@ fn not_found(why: &str) -> FetchError {
 
 impl PartitionReplica {
     /// Returns the reader, and the released chunks in the current state.
-    async fn released(&self) -> Result<(&Reader, Arc<Chunks>), FetchError> {
+    pub(in crate::partition) async fn released(&self) -> Result<(&Reader, Arc<Chunks>), FetchError> {
         let GroupId::Partition(partition) = self.raft.group_id() else { return Err(not_found("not a partition")) };
         let (Archived { archives, cluster, reader }, (chain, log_start_offset)) = (&self.archived, self.chain());
         let reader =
@@ -94,7 +88,7 @@ impl PartitionReplica {
                 return frames;
             }
         }
-        let read = Box::pin(timeout(WAIT_MAX, self.read_released(start, bytes_max))).await;
+        let read = Box::pin(timeout(STORE_WAIT_MAX, self.read_released(start, bytes_max))).await;
         let mut frames = read.unwrap_or_else(|_| Err(not_found("the archive did not respond in time")))?;
         frames.retain(|frame| frame.index < end_index);
         Ok(frames)
@@ -180,33 +174,5 @@ impl PartitionReplica {
             late_enough.find_map(|frame| frame.stamp).map(|stamp| (0, stamp.base_offset))
         };
         self.search_released(before.base_index, (|times| times.leader_ms, time_ms, false), search).await
-    }
-
-    /// Returns the first offset that `retention` keeps, as far as the chunks before the first of these segments decide it.
-    pub(in crate::partition) async fn retained_in_archive(
-        &self,
-        committed: &Committed,
-        segments: &[SegmentInfo],
-        (retention, time): (&Retention, Option<AgreedTime>),
-    ) -> u64 {
-        let mut keep_from = committed.log_start_offset;
-        let Some(first) = segments.first().filter(|_| *retention != Retention::default()) else { return keep_from };
-        let Ok(Ok((_, chunks))) = timeout(WAIT_MAX, self.released()).await else { return keep_from };
-        let chunks = &chunks.list[..chunks.list.partition_point(|chunk| chunk.name.offset < first.base_offset)];
-        // The last chunk may overlap the segments, and counts only with them.
-        let mut bytes: u64 = chunks.iter().rev().skip(1).map(|chunk| chunk.name.bytes).sum();
-        let local: u64 = segments.iter().map(|segment| segment.bytes).sum();
-        let last_end = first.base_offset.min(committed.chain.released_end().offset);
-        for (chunk, end) in chunks.iter().zip(chunks.iter().skip(1).map(|next| next.name.offset).chain([last_end])) {
-            bytes = bytes.saturating_sub(chunk.name.bytes);
-            let is_too_much = retention.bytes.is_some_and(|kept| bytes + local >= kept);
-            let is_too_old =
-                retention.time.zip(time).is_some_and(|(kept, time)| is_due(chunk.name.times.leader_ms, kept, time));
-            if !is_too_much && !is_too_old && end > keep_from {
-                break;
-            }
-            keep_from = keep_from.max(end);
-        }
-        keep_from
     }
 }

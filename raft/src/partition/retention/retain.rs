@@ -5,19 +5,19 @@ use std::{collections::BTreeMap, time::Duration};
 use quorate_cluster_config::GroupId;
 use quorate_log_engine::{ReadStart, SegmentInfo};
 
-use super::{AppendError, PartitionReplica};
-use crate::retention::{Decision, LogView, Retention};
+use super::policy::{Decision, LogView, Retention};
+use crate::partition::{AppendError, PartitionReplica};
 
 /// Bytes read to find the first entry of a segment that has a time.
 const LOOK_BYTES: usize = 16 << 10;
 
 /// The own leader time of the first entry that has one, for each sealed segment looked up so far, by segment number;
 /// `None` if none was found.
-pub(super) type FirstTimes = BTreeMap<u64, Option<i64>>;
+pub(in crate::partition) type FirstTimes = BTreeMap<u64, Option<i64>>;
 
 /// The limits on the time that one segment spans. The shortest one applies.
 #[derive(Debug, Default)]
-pub(super) struct SegmentSpans {
+pub(in crate::partition) struct SegmentSpans {
     of_retention: Option<Duration>,
     of_local_retention: Option<Duration>,
     of_topic: Option<Duration>,

@@ -3,17 +3,17 @@
 use quorate_log_engine::{FrameKind, LogStart, SegmentInfo};
 use quorate_partition_state::compaction::{Replace, Step};
 
+use super::policy::{Retention, is_due};
 use crate::{
     clock::AgreedTime,
     cold_reads::FetchError,
     partition::{AppendError, PartitionReplica, machine::Committed},
-    retention::{Retention, is_due},
 };
 
 impl PartitionReplica {
     /// Returns the first offset that `retention` keeps, as far as the runs decide it. By size, whole runs are deleted.
     /// By age, single batches are, because a run may span any time.
-    pub(in crate::partition) async fn retained_in_runs(
+    pub(super) async fn retained_in_runs(
         &self,
         committed: &Committed,
         segments: &[SegmentInfo],
@@ -48,11 +48,7 @@ impl PartitionReplica {
     /// lacks records only after an unsafe recovery from a replica that was catching up.
     ///
     /// `start` must have been read before `committed`: the log is purged after the entry that allows it is applied.
-    pub(in crate::partition) async fn give_up_missing(
-        &self,
-        start: LogStart,
-        committed: &Committed,
-    ) -> Result<bool, AppendError> {
+    pub(super) async fn give_up_missing(&self, start: LogStart, committed: &Committed) -> Result<bool, AppendError> {
         let compaction = &committed.compaction;
         let missing = compaction.missing(committed.log_start_offset, start);
         for (generation, offsets) in (compaction.generation..).zip(missing.iter().cloned()) {

@@ -3,12 +3,10 @@
 use quorate_log_engine::FrameKind;
 use quorate_partition_state::{Outcome, entries::encode_trim};
 
-use super::{AppendError, PartitionReplica};
 use crate::{
-    replica::ProposeError,
+    partition::{AppendError, PartitionReplica},
     snapshots,
     store::KvError,
-    types::{Applied, Proposal},
 };
 
 impl PartitionReplica {
@@ -24,31 +22,6 @@ impl PartitionReplica {
         }
     }
 
-    pub(super) async fn propose_own(&self, kind: FrameKind, payload: bytes::Bytes) -> Result<Outcome, AppendError> {
-        self.propose_numbered(kind, None, payload).await
-    }
-
-    /// Proposes an entry that has the number of a transaction.
-    pub(super) async fn propose_numbered(
-        &self,
-        kind: FrameKind,
-        number: Option<u64>,
-        payload: bytes::Bytes,
-    ) -> Result<Outcome, AppendError> {
-        let leader_time_ms = self.clock.now_ms();
-        let proposal =
-            Proposal { kind, leader_time_ms, expected_end_offset: number, payload, queued: None, claim: None };
-        let answer = self.raft.propose(proposal, ()).await?.await;
-        let proposed =
-            answer.map_err(|_| ProposeError::Unknown("the replica stopped before it responded".to_owned()))??;
-        match proposed.applied {
-            Applied::Partition(outcome) => Ok(outcome),
-            Applied::Nothing | Applied::Reply(_) => {
-                Err(ProposeError::Unknown("the entry was not a partition entry".to_owned()).into())
-            }
-        }
-    }
-
     /// [`RaftReplica::tick`](crate::RaftReplica::tick) of a partition, which also purges what was trimmed. Blocks.
     ///
     /// # Errors
@@ -60,7 +33,7 @@ impl PartitionReplica {
 
     /// Finds the newest segment before which no retained record is read, and makes Raft take a snapshot there and purge
     /// the log up to it. Blocks.
-    pub(super) fn purge_obsolete(&self) {
+    pub(in crate::partition) fn purge_obsolete(&self) {
         let committed = self.machine.now();
         let store = self.raft.store();
         let (log, mut segments) = (store.log(), store.log().segments());

@@ -12,15 +12,15 @@ use openraft::{EntryPayload, RaftLogReader, async_runtime::watch::WatchReceiver,
 use quorate_partition_state::{PartitionState, Tracker};
 use tokio::{sync::Mutex, task::spawn_blocking};
 
-use super::PartitionReplica;
 use crate::{
     checkpoint::{Checkpoint, GroupState},
     codec,
+    partition::PartitionReplica,
     types::StoredMembership,
 };
 
 /// A rebuilt checkpoint with its log index, kept until it has been written. Locked for a whole attempt to erase.
-pub(super) type RebuiltCheckpoint = Mutex<Option<(u64, Bytes)>>;
+pub(in crate::partition) type RebuiltCheckpoint = Mutex<Option<(u64, Bytes)>>;
 
 impl PartitionReplica {
     /// Returns true if no file of this replica's log has an entry before `index`. Otherwise does what is needed to
