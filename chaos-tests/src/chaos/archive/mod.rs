@@ -22,7 +22,10 @@ use quorate_archive::{Archive, Archives, Store};
 use quorate_cluster_config::ArchiveConfig;
 use quorate_faulty_vfs::SplitMix64;
 use serde::Serialize;
-use tokio::{task::JoinSet, time::sleep};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep},
+};
 
 pub use store::{FaultyStore, STORE_FAULTS};
 
@@ -92,8 +95,9 @@ pub(super) struct Backup<'a> {
     /// Without faults.
     store: Arc<dyn Store>,
     clients: Clients,
-    /// The hash of the first point that is known to have all topics.
+    /// The hash of the first point that was requested after all topics were created. An earlier one may lack some.
     first_point: String,
+    keep: Duration,
     tasks: JoinSet<()>,
     random: SplitMix64,
     counts: ArchiveCounts,
@@ -153,6 +157,7 @@ impl<'a> Backup<'a> {
             store,
             clients,
             first_point,
+            keep,
             tasks,
             random,
             counts,
@@ -193,6 +198,7 @@ impl<'a> Backup<'a> {
         // It also aborts the transaction that a stopped client has left open.
         client.transactional("backup").build().await.map_err(text)?;
         self.clients.append_and_commit().await?;
+        let requested_at = Instant::now();
         let (newest, names) = (self.clients.point(WITHIN).await?, self.topics()?);
         let original = Contents::of(&client, &names).await?;
         {
@@ -211,11 +217,11 @@ impl<'a> Backup<'a> {
         for node in cluster.nodes.iter_mut().filter(|node| node.is_running()) {
             node.try_stop().await?;
         }
+        // The cluster has run on while its twin was restored. Only after the keep time may a later point replace this one.
+        let expected = (!is_twin || requested_at.elapsed() < self.keep).then_some(newest.as_str());
         if !is_twin {
             self.restore(&archive, (&newest, true), &original, Restore::Interrupted).await?;
         }
-        // While its twin was restored, the cluster may have written later points, and let this one expire.
-        let expected = (!is_twin).then_some(newest.as_str());
         let problems =
             if is_corrupt { Vec::new() } else { archive.verify(expected, |_| ()).await.map_err(text)?.problems };
         if let Some(problem) = problems.first() {
