@@ -71,19 +71,19 @@ pub(crate) struct Arguments {
     /// Give no seed a compacted topic
     #[arg(long, conflicts_with = "compaction")]
     no_compaction: bool,
-    /// Give every seed clients that run transactions [default: one in four seeds]
+    /// Give every seed clients that run transactions [default: chosen by the seed]
     #[arg(long)]
     transactions: bool,
     /// Give no seed transactions
     #[arg(long, conflicts_with = "transactions")]
     no_transactions: bool,
-    /// Give every seed a topic with a key index [default: one in four seeds]
+    /// Give every seed a topic with a key index [default: chosen by the seed]
     #[arg(long)]
     key_streams: bool,
     /// Give no seed a topic with a key index
     #[arg(long, conflicts_with = "key_streams")]
     no_key_streams: bool,
-    /// Give every seed an archive, a tiered topic and restores of the cluster [default: one in six seeds]
+    /// Give every seed an archive, a tiered topic and restores of the cluster [default: chosen by the seed]
     #[arg(long)]
     archive: bool,
     /// Give no seed an archive

@@ -98,11 +98,17 @@ fn one_of<T: Copy>(random: &mut SplitMix64, choices: &[T]) -> T {
     choices[random.below(choices.len() as u64) as usize]
 }
 
+/// Returns true if a seed has compaction, transactions, key streams and the archive at once. Other seeds choose each
+/// independently, which rarely combines them.
+fn has_all_features(seed: u64) -> bool {
+    seed.is_multiple_of(4)
+}
+
 /// Returns the kinds of clients that run transactions.
 fn transactions(seed: u64, limits: &Limits) -> Vec<ClientKind> {
     use ClientKind::{Kafka, Quorate};
     let random = &mut SplitMix64::stream(seed, TRANSACTIONS_STREAM);
-    let is_chosen = random.chance(1, 4) || limits.nemeses.contains(&NemesisKind::MidCommit);
+    let is_chosen = random.chance(1, 8) || has_all_features(seed) || limits.nemeses.contains(&NemesisKind::MidCommit);
     let chosen = one_of::<&[ClientKind]>(random, &[&[Quorate], &[Quorate], &[Kafka], &[Kafka], &[Quorate, Kafka]]);
     let clients = if limits.clients.is_empty() { chosen } else { &limits.clients };
     if limits.has_transactions.unwrap_or(is_chosen) { clients.to_vec() } else { Vec::new() }
@@ -153,7 +159,9 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
         procedures: limits.procedures.clone().unwrap_or_else(|| Procedure::of_seed(seed)),
         command: limits.command(seed),
     };
-    let has_archive = limits.has_archive.unwrap_or(SplitMix64::stream(seed, ARCHIVE_STREAM).chance(1, 6));
+    let has_feature =
+        |stream, times, out_of| has_all_features(seed) || SplitMix64::stream(seed, stream).chance(times, out_of);
+    let has_archive = limits.has_archive.unwrap_or(has_feature(ARCHIVE_STREAM, 1, 12));
     RunOptions {
         seed,
         faults_for: Duration::from_secs(limits.seconds),
@@ -165,9 +173,9 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
         // A restored cluster has another CA, which the clients of a run do not know.
         secure: random.chance(1, 8) && !has_archive,
         has_archive,
-        has_compaction: limits.has_compaction.unwrap_or(SplitMix64::stream(seed, COMPACTION_STREAM).chance(2, 3)),
+        has_compaction: limits.has_compaction.unwrap_or(has_feature(COMPACTION_STREAM, 2, 3)),
         transactions,
-        has_key_streams: limits.has_key_streams.unwrap_or(SplitMix64::stream(seed, KEY_STREAMS_STREAM).chance(1, 4)),
+        has_key_streams: limits.has_key_streams.unwrap_or(has_feature(KEY_STREAMS_STREAM, 1, 8)),
         nodes: NodeKind::Simulated,
         // Paths appear in messages between nodes, so they must be the same wherever the run takes place.
         results: PathBuf::from("."),
@@ -189,10 +197,11 @@ mod tests {
         assert_eq!(clients, ClientKind::ALL.into());
         let procedures: BTreeSet<_> = (1..=60).flat_map(Procedure::of_seed).collect();
         assert!(procedures.iter().eq(<Procedure as clap::ValueEnum>::value_variants()));
-        assert!((31..60).contains(&all.iter().filter(|options| options.has_compaction).count()));
-        assert!((8..=22).contains(&all.iter().filter(|options| !options.transactions.is_empty()).count()));
-        assert!((8..=22).contains(&all.iter().filter(|options| options.has_key_streams).count()));
-        assert!((5..=16).contains(&all.iter().filter(|options| options.has_archive).count()));
+        let features =
+            |run: &RunOptions| [run.has_compaction, !run.transactions.is_empty(), run.has_key_streams, run.has_archive];
+        let (combined, others): (Vec<_>, Vec<_>) = all.iter().map(features).partition(|has| *has == [true; 4]);
+        assert!(4 * combined.len() >= all.len(), "{} seeds have all features", combined.len());
+        assert!(others.contains(&[false; 4]) && (0..4).all(|feature| others.iter().any(|has| has[feature])));
         let transactional: BTreeSet<_> = all.iter().flat_map(|options| options.transactions.clone()).collect();
         assert_eq!(transactional, ClientKind::ALL.into());
         let shapes: BTreeSet<_> = all.iter().map(|options| options.size).collect();
