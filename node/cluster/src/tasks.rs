@@ -1,5 +1,5 @@
-//! The background tasks of a node in a cluster, and where each one runs. The layers above start the listeners and the
-//! audit writer.
+//! The background tasks of the cluster layer, and where each one runs. The layers above start the listeners, and the
+//! tasks of the audit log, the archive and transactions.
 //!
 //! | task | runs on | may change |
 //! |---|---|---|
