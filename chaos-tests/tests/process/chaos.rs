@@ -9,7 +9,7 @@ const RUN_MAX: Duration = Duration::from_secs(240);
 
 #[test]
 fn what_is_built_here_has_no_planted_bugs() {
-    let source = include_str!("../../planted-bugs/src/lib.rs");
+    let source = include_str!("../../../cluster-config/planted-bugs/src/lib.rs");
     assert!(source.contains("VARIABLE: &str = \"PLANTED_BUG\";"), "it has another name");
     for name in ["quorate-node", "quorate-chaos", "quorate"] {
         let grep = std::process::Command::new("grep").args(["-qF", "PLANTED_BUG"]).arg(binary(name)).status().unwrap();
