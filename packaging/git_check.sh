@@ -34,8 +34,7 @@ if [ -n "$library" ]; then
 fi
 # Dependencies are kept between runs. The project's crates must be built again: cargo assumes that a git checkout never changes, and
 # would reuse those of an earlier commit.
-rm -rf "$kept"/build/debug/.fingerprint/quorate* "$kept"/build/debug/.fingerprint/base2histogram* \
-    "$kept"/build/debug/.fingerprint/tracing-attributes*
+rm -rf "$kept"/build/debug/.fingerprint/quorate* "$kept"/build/debug/.fingerprint/tracing-attributes*
 export CARGO_BUILD_BUILD_DIR="$kept/build" CARGO_TARGET_DIR="$work/target" CARGO_INCREMENTAL=0
 # The dev profile optimizes some of this project's crates, which this check does not need.
 sed -n 's/^\(quorate[a-z-]*\) = { opt-level.*/profile.dev.package.\1.opt-level = 0/p' Cargo.toml >"$work/unoptimized.toml"

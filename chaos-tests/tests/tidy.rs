@@ -21,7 +21,6 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("quorate-archive-s3", &["quorate-archive", "quorate-protocol", "quorate-cluster-config"]),
     ("quorate-scheduler", &[]),
     ("quorate-test-runner", &[]),
-    ("base2histogram", &[]),
     ("tracing-attributes", &[]),
     ("quorate-planted-bugs", &[]),
     ("quorate-cluster-config", &[]),

@@ -1,9 +1,6 @@
 //! The receiving side of replication: one AppendEntries session from a leader.
 
-use std::{
-    collections::VecDeque,
-    sync::{Arc, atomic::Ordering::Relaxed},
-};
+use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
@@ -67,14 +64,11 @@ impl RaftReplica {
                 Some((request, receiver))
             }
         });
-        let (raft, has_leader) = (self.raft().clone(), self.ticks().map(|ticks| ticks.has_leader.clone()));
+        let raft = self.raft().clone();
         tokio::spawn(async move {
             let mut replies = std::pin::pin!(raft.stream_append(Box::pin(requests)));
             while let Some(Ok(reply)) = replies.next().await {
                 drop(claims.lock().pop_front());
-                if let (Some(has_leader), Ok(_)) = (&has_leader, &reply) {
-                    has_leader.store(true, Relaxed);
-                }
                 if !answers.take(codec::encode_reply(&reply)).await {
                     return;
                 }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ::bytes::{Buf, BufMut, Bytes, BytesMut};
 use openraft::{
     EntryPayload,
-    raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult},
+    raft::{AppendEntriesRequest, AppendError, AppendResult},
     vote::RaftLeaderId,
 };
 use quorate_cluster_config::{NodeId, ReplicaId};
@@ -204,18 +204,19 @@ const MATCHED: u8 = 0;
 const CONFLICT: u8 = 1;
 const HIGHER_VOTE: u8 = 2;
 
-pub(crate) fn encode_reply(reply: &StreamAppendResult<TypeConfig>) -> Bytes {
+pub(crate) fn encode_reply(reply: &AppendResult<TypeConfig>) -> Bytes {
     let mut buffer = BytesMut::with_capacity(24);
     match reply {
         Ok(id) => {
             buffer.put_u8(MATCHED);
             put_log_id(&mut buffer, id.as_ref());
         }
-        Err(StreamAppendError::Conflict(id)) => {
+        // The hint is not sent, because older nodes reject a longer response.
+        Err(AppendError::Conflict { log_id: id, .. }) => {
             buffer.put_u8(CONFLICT);
             put_log_id(&mut buffer, Some(id));
         }
-        Err(StreamAppendError::HigherVote(vote)) => {
+        Err(AppendError::HigherVote(vote)) => {
             buffer.put_u8(HIGHER_VOTE);
             put_vote(&mut buffer, vote);
         }
@@ -223,15 +224,15 @@ pub(crate) fn encode_reply(reply: &StreamAppendResult<TypeConfig>) -> Bytes {
     buffer.freeze()
 }
 
-pub(crate) fn decode_reply(mut bytes: Bytes) -> Result<StreamAppendResult<TypeConfig>, DecodeError> {
+pub(crate) fn decode_reply(mut bytes: Bytes) -> Result<AppendResult<TypeConfig>, DecodeError> {
     need(&bytes, 1)?;
     let reply = match bytes.get_u8() {
         MATCHED => Ok(get_log_id(&mut bytes)?),
         CONFLICT => {
             let id = get_log_id(&mut bytes)?.ok_or(DecodeError::Malformed("conflict"))?;
-            Err(StreamAppendError::Conflict(id))
+            Err(AppendError::Conflict { log_id: id, hint: None })
         }
-        HIGHER_VOTE => Err(StreamAppendError::HigherVote(get_vote(&mut bytes)?)),
+        HIGHER_VOTE => Err(AppendError::HigherVote(get_vote(&mut bytes)?)),
         _ => return Err(DecodeError::Malformed("AppendEntries response")),
     };
     end(&bytes, "AppendEntries response")?;

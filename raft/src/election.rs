@@ -11,7 +11,8 @@ use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 use openraft::{
     ServerState,
     async_runtime::watch::WatchReceiver,
-    raft::TransferLeaderRequest,
+    errors::RaftError,
+    raft::{TransferLeaderRequest, VoteRequest, VoteResponse},
     vote::{RaftLeaderId, RaftVote},
 };
 use quorate_cluster_config::{NodeId, ReplicaId};
@@ -20,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     replica::RaftReplica,
     status::Role,
-    types::{LogId, Members, Vote},
+    types::{LogId, Members, TypeConfig, Vote},
 };
 
 /// Timeout for a replica to persist its own vote before it starts an election.
@@ -140,9 +141,9 @@ impl RaftReplica {
     /// Starts an election, if this replica's vote is still the one in the ballot. Returns once the votes are requested.
     pub async fn stand(&self, ballot: &Ballot) {
         if ballot.is_elected() && ballot.candidate() == self.id() {
-            // This replica led before it restarted, and its saved vote still says so. Voters that did not restart have
-            // heard from their leader lately, so they reject the first attempt. The second attempt is a leadership
-            // transfer, which they accept.
+            // This replica led before it restarted, and its saved vote still says so. Voters that follow another
+            // leader, or run version 0.1.0, reject the first attempt. The second attempt is a leadership transfer, which
+            // they accept.
             drop(tokio::time::timeout(TRIGGER_MAX, self.raft().trigger().elect(false)).await);
             tokio::time::sleep(FIRST_TRY).await;
             let now = self.ballot();
@@ -160,6 +161,21 @@ impl RaftReplica {
         if !matches!(standing, Ok(Ok(Ok(())))) {
             tracing::debug!(replica = %self.id(), ?standing, "failed to start an election");
         }
+    }
+
+    /// Handles a request for this replica's vote.
+    ///
+    /// openraft waives the lease only for a transfer from the very leader that the voter follows. A candidate that has missed a
+    /// term or is retrying cannot name it, and the lease of a partition never expires. Any transfer therefore counts as one from
+    /// that leader. This is safe because no read relies on a lease.
+    pub(crate) async fn vote(
+        &self,
+        mut request: VoteRequest<TypeConfig>,
+    ) -> Result<VoteResponse<TypeConfig>, RaftError<TypeConfig>> {
+        if let Some(from) = &mut request.leadership_transfer_from {
+            *from = self.raft().with_raft_state(|state| *state.vote_ref()).await?;
+        }
+        self.raft().vote(request).await
     }
 
     /// As the leader, sends a heartbeat: followers learn how far the log is committed, and the leader learns which

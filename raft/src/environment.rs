@@ -21,10 +21,12 @@ use crate::{
 pub(crate) const PAYLOAD_BYTES_MAX: u64 = limits::BATCH_BYTES_MAX as u64 + limits::FRAME_OVERHEAD_BYTES_MAX as u64;
 /// Maximum entries in one AppendEntries request. The log read bounds the bytes.
 const ENTRIES_PER_REQUEST_MAX: u64 = 4096;
-/// The first pause between replication requests after a session has failed. It doubles up to a second, until a response
-/// arrives. It must be short: connections may fail repeatedly, and entries have to get through between two failures.
-/// While a peer is unreachable, `network` pauses as well.
-const APPEND_BACKOFF: &str = "10ms";
+/// The pauses after a replication session has failed. They double until a response arrives, or the node calls
+/// [`RaftReplica::retry`](crate::RaftReplica::retry). The first must be short: connections may fail repeatedly, and entries
+/// have to get through between two failures.
+const APPEND_BACKOFF: &str = "10ms ...1s";
+/// The same for a group with timers, whose backoff nothing resets when a peer returns.
+const TIMED_APPEND_BACKOFF: &str = "10ms ...100ms";
 /// Maximum proposals queued for the core of one replica. Further proposers wait.
 const PROPOSALS_QUEUED_MAX: u64 = 1024;
 
@@ -111,28 +113,26 @@ impl Environment {
         let ms = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let config = Config {
             cluster_name: group.to_string(),
-            enable_tick: timers,
-            // `Ticks` sends them.
+            // `heartbeats` or the node sends them.
             enable_heartbeat: false,
             heartbeat_interval: ms(self.raft.heartbeat_interval),
             election_timeout_min: ms(self.raft.election_timeout_min),
             election_timeout_max: if timers { ms(self.raft.election_timeout_max) } else { ENDLESS_LEASE_MS },
             max_payload_entries: ENTRIES_PER_REQUEST_MAX,
             api_channel_size: Some(PROPOSALS_QUEUED_MAX),
-            enable_elect: may_stand,
+            enable_elect: timers && may_stand,
             // openraft does not decide when to purge the log: retention does for partitions, and the applied entries for metadata.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: 0,
             // A leader that sends but receives nothing must step down: otherwise its heartbeats keep the others from electing.
             quorum_loss_probe_interval: timers.then(|| 3 * ms(self.raft.election_timeout_max)),
             enable_pre_vote: Some(true),
-            // A leader sends entries before its own disk has them. If it crashed, lost the tail of its log and
-            // continued to lead in the same term, two entries would get one log id.
+            // A restarted leader does not campaign at once: its log may be damaged, and it may have a successor.
             enable_leader_restore: Some(false),
             // A follower's disk may lose acknowledged entries without a trace in its log. Without this the follower would not get
             // them again until another leader is elected. Entries on a majority stay committed. `network` logs the loss.
             allow_log_reversion: Some(true),
-            backoff: APPEND_BACKOFF.to_owned(),
+            backoff: Some(if timers { TIMED_APPEND_BACKOFF } else { APPEND_BACKOFF }.to_owned()),
             ..Config::default()
         };
         config.validate().map(Arc::new).map_err(|error| error.to_string())

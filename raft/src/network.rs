@@ -8,15 +8,15 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::{Stream, StreamExt, stream};
+use futures::{Stream, stream};
 use openraft::{
     OptionalSend, RaftNetworkFactory, RaftNetworkV2,
     alias::SnapshotOf,
     errors::{ReplicationClosed, StreamingError, Unreachable},
-    network::RPCOption,
+    network::{RPCOption, stream_append_sequential},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
-        TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+        VoteRequest, VoteResponse,
     },
 };
 use quorate_cluster_config::{GroupKind, NodeId, ReplicaId};
@@ -39,7 +39,7 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A leadership transfer is accepted immediately or not at all.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
-type Replies<'a> = Pin<Box<dyn Stream<Item = Result<StreamAppendResult<TypeConfig>, Rpc>> + Send + 'a>>;
+type Replies<'a> = Pin<Box<dyn Stream<Item = Result<AppendResult<TypeConfig>, Rpc>> + Send + 'a>>;
 
 /// True if the entry at a log index is no longer in memory. Such entries are sent on the bulk lane.
 pub(crate) type IsOld = Arc<dyn Fn(u64) -> bool + Send + Sync>;
@@ -72,6 +72,15 @@ pub(crate) struct Network {
 }
 
 impl Network {
+    fn lanes(&self) -> LaneSelector {
+        LaneSelector {
+            transport: self.transport.clone(),
+            route: self.route,
+            is_old: self.is_old.clone(),
+            acknowledged: self.acknowledged.clone(),
+        }
+    }
+
     async fn ask(&self, call: Call) -> Result<VoteResponse<TypeConfig>, Rpc> {
         let answer =
             self.transport.call(self.route, codec::encode_call(&call), VOTE_TIMEOUT).await.map_err(unreachable)?;
@@ -82,38 +91,30 @@ impl Network {
 impl RaftNetworkV2<TypeConfig> for Network {
     type SnapshotData = Bytes;
 
+    /// Sends a heartbeat. It needs a deadline, because openraft sends no further one until this one has ended.
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, Rpc> {
-        let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
-        let mut replies = self.stream_append(stream::iter([request]), option).await?;
-        match replies.next().await {
-            Some(Ok(Ok(matched))) if matched == last => Ok(AppendEntriesResponse::Success),
-            Some(Ok(Ok(matched))) => Ok(AppendEntriesResponse::PartialSuccess(matched)),
-            Some(Ok(Err(StreamAppendError::Conflict(_)))) => Ok(AppendEntriesResponse::Conflict),
-            Some(Ok(Err(StreamAppendError::HigherVote(vote)))) => Ok(AppendEntriesResponse::HigherVote(vote)),
-            Some(Err(error)) => Err(error),
-            None => Err(unreachable(io::Error::other("the session closed without a response"))),
-        }
+    ) -> Result<AppendResult<TypeConfig>, Rpc> {
+        let exchange = async {
+            let reply = Pipeline::open(self.lanes(), Lane::Heartbeat, stream::iter([request])).await?.next().await;
+            reply.unwrap_or_else(|| Err(unreachable(io::Error::other("the session closed without a response"))))
+        };
+        tokio::time::timeout(option.hard_ttl(), exchange).await.map_err(unreachable)?
     }
 
-    fn stream_append<'s, S>(&'s mut self, input: S, _: RPCOption) -> BoxFuture<'s, Result<Replies<'s>, Rpc>>
+    fn stream_append<'s, S>(&'s mut self, input: S, option: RPCOption) -> BoxFuture<'s, Result<Replies<'s>, Rpc>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
+        // openraft sends a heartbeat as a separate stream that holds exactly one request.
+        if input.size_hint().1 == Some(1) {
+            return stream_append_sequential(self, input, option);
+        }
         Box::pin(async move {
-            // openraft sends a heartbeat as a separate stream that holds exactly one request.
-            let lane = if input.size_hint().1 == Some(1) { Lane::Heartbeat } else { Lane::Append };
-            let way = LaneSelector {
-                transport: self.transport.clone(),
-                route: self.route,
-                is_old: self.is_old.clone(),
-                acknowledged: self.acknowledged.clone(),
-            };
             // Boxed, because it is moved twice for each response.
-            let pipeline = Box::new(Pipeline::open(way, lane, input).await?);
+            let pipeline = Box::new(Pipeline::open(self.lanes(), Lane::Append, input).await?);
             let replies = stream::unfold(Some(pipeline), |pipeline| async move {
                 let mut pipeline = pipeline?;
                 let reply = pipeline.next().await?;

@@ -22,7 +22,7 @@ impl RaftReplica {
                     replica = %self.id(),
                     "the log of this replica has been repaired: it is eligible for leadership again"
                 );
-                self.raft().runtime_config().elect(true);
+                self.raft().runtime_config().elect(self.has_timers());
             }
             return;
         };
@@ -30,7 +30,7 @@ impl RaftReplica {
         let metrics = self.raft().metrics();
         let metrics = metrics.borrow_watched();
         let voters: Vec<ReplicaId> = metrics.membership_config.membership().voter_ids().collect();
-        self.raft().runtime_config().elect(voters == [self.id()]);
+        self.raft().runtime_config().elect(self.has_timers() && voters == [self.id()]);
         let matched = metrics.replication.as_ref();
         // A leader whose transfer failed in this term waits for the others to elect a new one.
         let leads =

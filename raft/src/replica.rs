@@ -19,7 +19,7 @@ use openraft::{
 };
 use parking_lot::Mutex;
 use quorate_cluster_config::{GroupId, GroupKind, NodeId, ReplicaId};
-use tokio::sync::oneshot;
+use tokio::{sync::oneshot, task::JoinSet};
 
 use crate::{
     changes::{Change, Notes},
@@ -27,13 +27,13 @@ use crate::{
     codec::{self, Call},
     disk_space::DiskSpace,
     environment::Environment,
+    heartbeats,
     log_store::LogStore,
     network::NetworkFactory,
     open::ReplicaOpenError,
     state_machine::StateMachine,
     status::{RaftStatus, Role},
     store::{CommittedMarks, KvError, ReplicaRecord},
-    ticks::Ticks,
     transport::PeerTransport,
     types::{Applied, FnResponder, LogId, Members, Proposal, TypeConfig},
 };
@@ -93,7 +93,7 @@ pub struct RaftReplica {
     read_timeout: Duration,
     notes: Notes,
     /// `None` if the node starts the elections.
-    ticks: Option<Ticks>,
+    heartbeats: Option<JoinSet<()>>,
 }
 
 impl std::fmt::Debug for RaftReplica {
@@ -151,8 +151,8 @@ impl RaftReplica {
         let muted = AtomicBool::new(false);
         let notes = environment.changes.of(replica);
         tokio::spawn(note_changes(raft.server_metrics(), notes.clone()));
-        let start_ticks = || Ticks::start(raft.clone(), environment.raft.heartbeat_interval);
-        let ticks = environment.has_timers(record.group).then(start_ticks);
+        let start_heartbeats = || heartbeats::start(raft.clone(), environment.raft.heartbeat_interval);
+        let heartbeats = environment.has_timers(record.group).then(start_heartbeats);
         let group = Self {
             id: record.group,
             replica,
@@ -167,7 +167,7 @@ impl RaftReplica {
             abdicated: Arc::default(),
             read_timeout,
             notes,
-            ticks,
+            heartbeats,
         };
         group.heed_damage();
         Ok(group)
@@ -203,8 +203,9 @@ impl RaftReplica {
         &self.notes
     }
 
-    pub(crate) fn ticks(&self) -> Option<&Ticks> {
-        self.ticks.as_ref()
+    /// Returns true if this replica starts its own elections.
+    pub(crate) fn has_timers(&self) -> bool {
+        self.heartbeats.is_some()
     }
 
     pub(crate) fn abdicated(&self) -> &Arc<AtomicU64> {
@@ -381,9 +382,7 @@ impl RaftReplica {
     /// When the request is malformed or rejected, or the replica has stopped.
     pub async fn call(&self, request: Bytes) -> Result<Bytes, io::Error> {
         let answer = match codec::decode_call(request).map_err(io::Error::other)? {
-            Call::Vote(request) => {
-                codec::encode_vote_response(&self.raft.vote(request).await.map_err(io::Error::other)?)
-            }
+            Call::Vote(request) => codec::encode_vote_response(&self.vote(request).await.map_err(io::Error::other)?),
             Call::PreVote(request) => {
                 codec::encode_vote_response(&self.raft.pre_vote(request).await.map_err(io::Error::other)?)
             }
@@ -453,8 +452,16 @@ impl RaftReplica {
 
 /// Records each change of a replica's vote, role, leader or members, until it stops.
 async fn note_changes(mut server: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>, notes: Notes) {
+    let mut noted = None;
     while server.changed().await.is_ok() {
-        notes.note(Change::Role);
+        let now = server.borrow_watched();
+        // These metrics also have the time of the leader's last request, which changes with every append.
+        let members = [&now.membership_config, &now.committed_membership_config].map(|members| *members.log_id());
+        let role = (now.vote, now.state, now.current_leader, members);
+        drop(now);
+        if noted.replace(role) != Some(role) {
+            notes.note(Change::Role);
+        }
     }
     notes.note(Change::Role);
 }

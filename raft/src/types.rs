@@ -164,7 +164,9 @@ impl RaftTypeConfig for TypeConfig {
     type Term = u64;
     type LeaderId = leader_id_std::LeaderId<u64, ReplicaId>;
     type Vote = openraft::impls::Vote<Self::LeaderId>;
-    type Payload = EntryPayload<Proposal, ReplicaId, NodeId>;
+    type Membership = Membership;
+    type MembershipEdit = openraft::ChangeMembers<ReplicaId, NodeId>;
+    type Payload = EntryPayload<Proposal, Membership>;
     type Entry = openraft::Entry<<Self::LeaderId as RaftLeaderId>::Committed, Self::Payload>;
     type AsyncRuntime = Runtime;
     type Responder<T>

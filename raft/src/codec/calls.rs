@@ -42,14 +42,15 @@ const ENTRIES: u8 = 4;
 fn put_vote_request(buffer: &mut BytesMut, request: &VoteRequest<TypeConfig>) {
     put_vote(buffer, &request.vote);
     put_log_id(buffer, request.last_log_id.as_ref());
-    buffer.put_u8(request.leadership_transfer.into());
+    buffer.put_u8(request.leadership_transfer_from.is_some().into());
 }
 
 fn get_vote_request(bytes: &mut Bytes) -> Result<VoteRequest<TypeConfig>, DecodeError> {
     let vote = get_vote(bytes)?;
     let last_log_id = get_log_id(bytes)?;
     need(bytes, 1)?;
-    Ok(VoteRequest { vote, last_log_id, leadership_transfer: bytes.get_u8() != 0 })
+    // Only a flag is sent. `RaftReplica::vote` replaces this placeholder.
+    Ok(VoteRequest { vote, last_log_id, leadership_transfer_from: (bytes.get_u8() != 0).then_some(vote) })
 }
 
 pub(crate) fn encode_call(call: &Call) -> Bytes {

@@ -127,14 +127,15 @@ fn crc32c(bytes: &[u8]) -> u32 {
 #[test]
 fn calls_answers_and_replies_survive_the_encoding_and_refuse_a_tail() {
     let vote = Vote { leader_id: RaftLeaderId::new(7, ReplicaId(3)), committed: false };
-    let call = encode_call(&Call::PreVote(VoteRequest { vote, last_log_id: None, leadership_transfer: true }));
+    let call =
+        encode_call(&Call::PreVote(VoteRequest { vote, last_log_id: None, leadership_transfer_from: Some(vote) }));
     let Call::PreVote(decoded) = decode_call(call.clone()).unwrap() else { panic!("another call") };
-    assert_eq!((decoded.vote, decoded.last_log_id, decoded.leadership_transfer), (vote, None, true));
+    assert_eq!((decoded.vote, decoded.last_log_id, decoded.leadership_transfer_from.is_some()), (vote, None, true));
     let answer = encode_vote_response(&VoteResponse { vote, last_log_id: Some(log_id(6, 41)), vote_granted: true });
     let decoded = decode_vote_response(answer.clone()).unwrap();
     assert_eq!((decoded.vote, decoded.last_log_id, decoded.vote_granted), (vote, Some(log_id(6, 41)), true));
-    let replies = [Ok(None), Ok(Some(log_id(6, 41))), Err(StreamAppendError::Conflict(log_id(6, 41)))];
-    for reply in replies.into_iter().chain([Err(StreamAppendError::HigherVote(vote))]) {
+    let replies = [Ok(None), Ok(Some(log_id(6, 41))), Err(AppendError::Conflict { log_id: log_id(6, 41), hint: None })];
+    for reply in replies.into_iter().chain([Err(AppendError::HigherVote(vote))]) {
         let bytes = encode_reply(&reply);
         assert_eq!(decode_reply(bytes.clone()).unwrap(), reply);
         assert!(decode_reply([&bytes[..], &[0]].concat().into()).is_err());

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use openraft::{
     errors::{RPCError, Unreachable},
-    raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult},
+    raft::{AppendEntriesRequest, AppendError, AppendResult},
 };
 use quorate_cluster_config::GroupKind;
 use tokio::time::{Instant, Sleep, sleep};
@@ -37,8 +37,6 @@ pub(crate) const IN_FLIGHT_REQUESTS_MAX: usize = 256;
 pub(super) const CAUGHT_UP_AFTER: u32 = 16;
 /// A session is closed if a response is outstanding and none has arrived for this long.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Pause after a session could not be opened.
-const REOPEN_PAUSE: Duration = Duration::from_millis(100);
 /// Maximum time that a commit notification waits to be piggybacked on further entries.
 const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(100);
 /// The notifications of all partitions are sent at multiples of this time, so that they share wake-ups and writes.
@@ -61,13 +59,13 @@ pub(super) struct LaneSelector {
 
 impl LaneSelector {
     /// Logs an error if the peer has lost entries it had acknowledged. openraft sends them again: see `allow_log_reversion`.
-    fn note(&self, answer: &StreamAppendResult<TypeConfig>) {
+    fn note(&self, answer: &AppendResult<TypeConfig>) {
         match answer {
             Ok(matched) => {
                 let end = matched.map_or(0, |matched| matched.index + 1);
                 self.acknowledged.fetch_max(end, Ordering::Relaxed);
             }
-            Err(StreamAppendError::Conflict(at)) if at.index < self.acknowledged.load(Ordering::Relaxed) => {
+            Err(AppendError::Conflict { log_id: at, .. }) if at.index < self.acknowledged.load(Ordering::Relaxed) => {
                 self.acknowledged.store(0, Ordering::Relaxed);
                 let Route { kind, to: replica, node, .. } = self.route;
                 tracing::error!(
@@ -80,16 +78,8 @@ impl LaneSelector {
     }
 
     async fn open(&self, lane: Lane) -> Result<Session, Rpc> {
-        match tokio::time::timeout(ANSWER_TIMEOUT, self.transport.open_session(self.route, lane)).await {
-            Ok(Ok(session)) => Ok(session),
-            // openraft's own backoff is part of the request stream, which is polled only once there is a session.
-            // Without this pause openraft would retry in a busy loop while the peer is down.
-            Ok(Err(error)) => {
-                tokio::time::sleep(REOPEN_PAUSE).await;
-                Err(unreachable(error))
-            }
-            Err(error) => Err(unreachable(error)),
-        }
+        let opening = tokio::time::timeout(ANSWER_TIMEOUT, self.transport.open_session(self.route, lane));
+        opening.await.map_err(unreachable)?.map_err(unreachable)
     }
 }
 
@@ -122,8 +112,6 @@ pub(super) struct Pipeline<S> {
     sent: Option<Option<LogId>>,
     /// A pending commit notification. It is sent only if no other request carries the same information.
     notice: Option<CommitNotice>,
-    /// The end of the last commit notification that was never sent separately. openraft assumes that it was.
-    unsent_notice: Option<LogId>,
     /// Fires when a commit notification may have waited too long, if `armed` is set.
     notice_timer: Pin<Box<Sleep>>,
     armed: bool,
@@ -147,11 +135,11 @@ struct InFlight {
 impl InFlight {
     /// Returns true if the response can belong to this request. Raft relies on it to determine which entries are
     /// durable on the peer.
-    fn fits(&self, answer: &StreamAppendResult<TypeConfig>) -> bool {
+    fn fits(&self, answer: &AppendResult<TypeConfig>) -> bool {
         match answer {
             Ok(matched) => self.previous <= *matched && *matched <= self.last,
-            Err(StreamAppendError::Conflict(at)) => self.previous == Some(*at),
-            Err(StreamAppendError::HigherVote(_)) => true,
+            Err(AppendError::Conflict { log_id: at, .. }) => self.previous == Some(*at),
+            Err(AppendError::HigherVote(_)) => true,
         }
     }
 }
@@ -172,23 +160,15 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
             answers: VecDeque::new(),
             sent: None,
             notice: None,
-            unsent_notice: None,
             notice_timer: Box::pin(sleep(COMMIT_NOTICE_DELAY)),
             armed: false,
         })
     }
 
-    pub(super) async fn next(&mut self) -> Option<Result<StreamAppendResult<TypeConfig>, Rpc>> {
+    pub(super) async fn next(&mut self) -> Option<Result<AppendResult<TypeConfig>, Rpc>> {
         loop {
             if let Some(answer) = self.answers.pop_front() {
-                let answered = self.in_flight.front().and_then(|request| request.previous);
-                let reply = self.take(answer);
-                if !self.covers_more(&reply) {
-                    return Some(reply);
-                }
-                if matches!(&reply, Ok(Ok(matched)) if answered < *matched) {
-                    return Some(Ok(Ok(answered)));
-                }
+                return Some(self.take(answer));
             }
             if self.in_flight.is_empty()
                 && let Some(held) = self.held.take()
@@ -228,11 +208,7 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
                         self.input = None;
                         continue;
                     };
-                    if let Some(notice) = self.notice.take()
-                        && !request.entries.is_empty()
-                    {
-                        self.unsent_notice = notice.request.prev_log_id;
-                    }
+                    self.notice = None;
                     if self.lane_for(&request) != self.lane {
                         self.held = Some(request);
                     } else if self.is_commit_notice(&request) {
@@ -267,7 +243,6 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
     fn is_commit_notice(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
         // Metadata entries are rare, and every node waits for them.
         self.way.route.kind == GroupKind::Partition
-            && self.lane != Lane::Heartbeat
             && request.entries.is_empty()
             && self.sent == Some(request.prev_log_id)
             && request.leader_commit >= request.prev_log_id
@@ -341,20 +316,7 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
         }
     }
 
-    /// Returns true if openraft would also count this response for a later request. To confirm leadership, openraft
-    /// applies a response to every request that ends at or before the matched entry, even an empty one sent after the
-    /// response had left the peer. A deposed leader could confirm itself this way and serve stale reads. So only the
-    /// entries before the acknowledged request are reported to openraft, and the next response reports the rest. If the
-    /// later request was a commit notification, nothing waits for that response, because the entries are committed.
-    fn covers_more(&self, reply: &Result<StreamAppendResult<TypeConfig>, Rpc>) -> bool {
-        let Ok(Ok(matched)) = reply else { return false };
-        let next = self.in_flight.front().map(|next| next.last);
-        let notice = self.notice.as_ref().map(|notice| notice.request.prev_log_id);
-        [next, notice].into_iter().flatten().any(|last| last <= *matched)
-            || matched.is_some() && *matched <= self.unsent_notice
-    }
-
-    fn take(&mut self, answer: Bytes) -> Result<StreamAppendResult<TypeConfig>, Rpc> {
+    fn take(&mut self, answer: Bytes) -> Result<AppendResult<TypeConfig>, Rpc> {
         self.answered = Instant::now();
         let request = self.in_flight.pop_front();
         self.bytes -= request.as_ref().map_or(0, |request| request.bytes);

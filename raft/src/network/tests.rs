@@ -2,8 +2,8 @@
 
 use std::{collections::VecDeque, sync::Mutex, time::Duration};
 
-use futures::FutureExt;
-use openraft::async_runtime::MpscSender;
+use futures::{FutureExt, StreamExt};
+use openraft::{async_runtime::MpscSender, raft::AppendError};
 use quorate_cluster_config::NodeId;
 use tokio::sync::mpsc;
 
@@ -105,22 +105,13 @@ async fn answers_are_taken_while_the_peer_takes_no_requests() {
 }
 
 #[tokio::test]
-async fn an_answer_proves_nothing_of_a_request_that_left_after_it() {
-    let (mut network, mut arriving, answer) = network(8);
-    let commit_only = AppendEntriesRequest { prev_log_id: Some(log_id(1, 1)), entries: Vec::new(), ..request(2) };
-    let input = stream::iter([request(1), commit_only, request(2)]).chain(stream::pending());
-    let mut replies = network.stream_append(input, option()).await.unwrap();
-    assert!(replies.next().now_or_never().is_none());
-    answer.send(matched(1)).await.unwrap();
-    let begin = replies.next().await.unwrap().unwrap();
-    assert_eq!(begin, Ok(Some(log_id(1, 0))), "openraft would take the whole for an answer to the second, too");
-    answer.send(matched(1)).await.unwrap();
-    assert_eq!(replies.next().await.unwrap().unwrap(), Ok(Some(log_id(1, 1))));
-    answer.send(matched(2)).await.unwrap();
-    assert_eq!(replies.next().await.unwrap().unwrap(), Ok(Some(log_id(1, 2))));
-    for _ in 1..=3 {
-        arriving.try_recv().unwrap();
-    }
+async fn an_unanswered_heartbeat_ends_at_its_deadline() {
+    let (mut network, mut arriving, _answer) = network(8);
+    let option = RPCOption::new(Duration::from_millis(10));
+    let mut replies = network.stream_append(stream::iter([committed(1)]), option).await.unwrap();
+    let error = replies.next().await.unwrap().unwrap_err().to_string();
+    assert!(error.contains("deadline has elapsed"), "{error}");
+    assert!(arriving.recv().await.is_some() && arriving.recv().await.is_none(), "the peer sees the end");
 }
 
 /// The request that a leader sends when an entry is committed and nothing follows it.
@@ -142,8 +133,7 @@ async fn what_is_committed_is_told_with_the_next_entries_or_after_a_while() {
     assert_eq!(arriving.len(), 2, "only the entries were sent");
     for index in [1, 2] {
         answer.send(matched(index)).await.unwrap();
-        let begin = replies.next().await.unwrap().unwrap();
-        assert_eq!(begin, Ok(Some(log_id(1, index - 1))), "openraft takes more for an answer to what was never sent");
+        assert_eq!(replies.next().await.unwrap().unwrap(), Ok(Some(log_id(1, index))));
     }
     let next = replies.next();
     let asked = async {
@@ -161,7 +151,7 @@ async fn an_answer_to_another_request_ends_the_session() {
     for wrong in [
         matched(9),
         codec::encode_reply(&Ok(None)),
-        codec::encode_reply(&Err(StreamAppendError::Conflict(log_id(1, 3)))),
+        codec::encode_reply(&Err(AppendError::Conflict { log_id: log_id(1, 3), hint: None })),
         Bytes::from_static(b"what?"),
     ] {
         let (mut network, mut arriving, answer) = network(8);

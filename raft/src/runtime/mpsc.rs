@@ -5,6 +5,7 @@ use std::{
     fmt,
     future::poll_fn,
     mem,
+    ops::RangeInclusive,
     sync::Arc,
     task::{Context, Poll, Waker, ready},
 };
@@ -225,6 +226,10 @@ impl Mpsc for Queues {
     type Sender<T: OptionalSend> = Sender<T>;
     type Receiver<T: OptionalSend> = Receiver<T>;
     type WeakSender<T: OptionalSend> = WeakSender<T>;
+
+    fn buffer_size_range() -> RangeInclusive<usize> {
+        1..=usize::MAX
+    }
 
     fn channel<T: OptionalSend>(bound: usize) -> (Sender<T>, Receiver<T>) {
         assert!(bound > 0, "the capacity of a queue must be at least 1");

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use quorate_cluster_config::NodeId;
-use quorate_raft::{AppendError, Appended, Elections, ProposeError, ReplicaOpenError, Role};
+use quorate_raft::{AppendError, Appended, Elections, ProposeError, ReplicaOpenError, Role, Watcher};
 
 use crate::support::cluster::{PARTITION, Setup, TestCluster, eventually, replica_of};
 
 async fn start() -> TestCluster {
-    TestCluster::start_with(Setup { elections: Elections::Node, ..Setup::default() }).await
+    TestCluster::start_with(Setup { elections: Elections::Node, segment_bytes: 1_500, ..Setup::default() }).await
 }
 
 /// Timeout for an election before the next attempt.
@@ -20,7 +20,7 @@ async fn stand_once(cluster: &TestCluster, node: NodeId) {
 }
 
 /// Makes a node's replica stand until it leads. Votes may be lost, for example while other nodes still start.
-async fn stand(cluster: &TestCluster, node: NodeId) {
+pub(crate) async fn stand(cluster: &TestCluster, node: NodeId) {
     eventually("it leads", async || {
         if role(cluster, node) != Role::Leader {
             stand_once(cluster, node).await;
@@ -35,18 +35,24 @@ async fn append(cluster: &TestCluster, node: NodeId, sequence: i32) -> Result<Ap
     cluster.append(node, 1, sequence, 1, None).await.finish().await
 }
 
+/// Starts a cluster in which the first node leads, and all have one record.
+async fn led() -> (TestCluster, [NodeId; 3]) {
+    let mut cluster = start().await;
+    let nodes: [NodeId; 3] = cluster.all().try_into().unwrap();
+    stand(&cluster, nodes[0]).await;
+    assert_eq!(cluster.leader(PARTITION, &nodes).await, nodes[0]);
+    append(&cluster, nodes[0], 0).await.unwrap();
+    cluster.settle().await;
+    (cluster, nodes)
+}
+
 fn role(cluster: &TestCluster, node: NodeId) -> Role {
     cluster.partition(node).raft().ballot().role
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nobody_stands_unasked_and_whoever_is_asked_leads_although_the_lease_has_no_end() {
-    let mut cluster = start().await;
-    let [a, b, c] = cluster.all()[..] else { unreachable!("three nodes") };
-    stand(&cluster, a).await;
-    assert_eq!(cluster.leader(PARTITION, &cluster.all()).await, a);
-    append(&cluster, a, 0).await.unwrap();
-    cluster.settle().await;
+    let (mut cluster, [a, b, c]) = led().await;
     let before = cluster.partition(b).raft().ballot();
     assert!(before.is_elected() && before.node() == Some(a) && before.voters.len() == 3);
     cluster.crash(a);
@@ -88,12 +94,7 @@ async fn a_replica_whose_log_is_behind_wins_nothing_and_the_longer_tail_says_so(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_transfer_fails_steps_down_even_if_the_request_was_cancelled() {
-    let mut cluster = start().await;
-    let [a, b, c] = cluster.all()[..] else { unreachable!("three nodes") };
-    stand(&cluster, a).await;
-    assert_eq!(cluster.leader(PARTITION, &cluster.all()).await, a);
-    append(&cluster, a, 0).await.unwrap();
-    cluster.settle().await;
+    let (mut cluster, [a, b, c]) = led().await;
     cluster.crash(b);
     let leader = cluster.partition(a);
     let transfer = leader.raft().hand_over_to(replica_of(PARTITION, b));
@@ -116,4 +117,69 @@ async fn a_muted_leader_takes_no_proposals_until_it_may_again() {
     assert_eq!(refused.to_string(), AppendError::from(expected).to_string());
     group.raft().mute(false);
     append(&cluster, a, 0).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_candidate_whose_first_request_is_lost_wins_with_the_next() {
+    let (mut cluster, [a, b, c]) = led().await;
+    cluster.crash(a);
+    cluster.net.cut(b, c);
+    stand_once(&cluster, b).await;
+    eventually("it campaigns", async || (role(&cluster, b) == Role::Candidate).then_some(())).await;
+    cluster.net.heal();
+    assert_eq!(cluster.partition(c).raft().ballot().node(), Some(a));
+    stand(&cluster, b).await;
+    assert_eq!(cluster.leader(PARTITION, &[b, c]).await, b);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_candidate_that_has_missed_a_term_wins() {
+    let (mut cluster, [a, b, c]) = led().await;
+    cluster.crash(c);
+    // The election takes one message. The new leader's first entry never arrives, so the other two logs stay equal.
+    cluster.net.hold(b, a);
+    cluster.net.let_one_pass(b, a);
+    stand(&cluster, b).await;
+    cluster.crash(b);
+    cluster.restart(c).await.unwrap();
+    assert!(cluster.partition(c).term() < cluster.partition(a).term());
+    stand(&cluster, c).await;
+    assert_eq!(cluster.leader(PARTITION, &[a, c]).await, c);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_replica_can_win_after_a_purge_and_a_restart_of_all() {
+    let (mut cluster, nodes) = led().await;
+    for sequence in 1..40 {
+        append(&cluster, nodes[0], sequence).await.unwrap();
+    }
+    cluster.partition(nodes[0]).trim(39).await.unwrap();
+    for node in nodes {
+        eventually("its log is purged", async || {
+            cluster.mark(node);
+            (cluster.first_on_disk(node) > 0).then_some(())
+        })
+        .await;
+    }
+    for (sequence, candidate) in (40..).zip(nodes) {
+        cluster.settle().await;
+        nodes.into_iter().for_each(|node| cluster.crash(node));
+        for node in nodes {
+            cluster.restart(node).await.unwrap();
+        }
+        stand(&cluster, candidate).await;
+        assert_eq!(cluster.leader(PARTITION, &nodes).await, candidate);
+        append(&cluster, candidate, sequence).await.unwrap();
+    }
+    assert_eq!(cluster.partition(nodes[2]).high_watermark(), 43);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_append_gives_the_election_task_no_work() {
+    let (mut cluster, nodes) = led().await;
+    let replicas = nodes.map(|node| replica_of(PARTITION, node)).into();
+    assert!(cluster.setup.changes.take(Watcher::Elections).is_superset(&replicas));
+    append(&cluster, nodes[0], 1).await.unwrap();
+    cluster.settle().await;
+    assert!(cluster.setup.changes.take(Watcher::Elections).is_disjoint(&replicas));
 }

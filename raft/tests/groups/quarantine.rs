@@ -4,9 +4,12 @@ use std::{path::PathBuf, time::Duration};
 
 use quorate_cluster_config::NodeId;
 use quorate_log_engine::ScrubOptions;
-use quorate_raft::{FetchError, ReplicaOpenError, Role};
+use quorate_raft::{Elections, FetchError, ReplicaOpenError, Role};
 
-use crate::support::cluster::{PARTITION, Setup, TestCluster, WAIT_TIMEOUT, eventually};
+use crate::{
+    elections::stand,
+    support::cluster::{PARTITION, Setup, TestCluster, WAIT_TIMEOUT, eventually},
+};
 
 /// Scrubs all the time.
 const SCRUB: ScrubOptions = ScrubOptions { bytes_per_second: 1 << 30, interval: Duration::from_millis(50) };
@@ -108,6 +111,24 @@ async fn a_damaged_follower_votes_and_appends_and_is_never_elected() {
         cluster.settle().await;
     }
     assert_eq!(cluster.partition(damaged).high_watermark(), 48);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_voter_without_timers_gives_up_the_lease_of_a_lost_leader() {
+    let (mut cluster, damaged) = filled().await;
+    let lost = led_by_others(&cluster, damaged).await;
+    let candidate = cluster.all().into_iter().find(|node| ![lost, damaged].contains(node)).unwrap();
+    cluster.all().into_iter().for_each(|node| cluster.crash(node));
+    let path = damage(&cluster, damaged);
+    cluster.setup.elections = Elections::Node;
+    cluster.restart(candidate).await.unwrap();
+    let replica = cluster.partition(candidate);
+    replica.raft().stand(&replica.raft().ballot()).await;
+    cluster.restart(damaged).await.unwrap();
+    known(&cluster, damaged, &path).await;
+    stand(&cluster, candidate).await;
+    assert_eq!(led_by_others(&cluster, damaged).await, candidate);
+    write(&cluster, candidate, 3).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -43,12 +43,14 @@ pub(crate) struct Setup {
     pub(crate) elections: Elections,
     /// The clock of all nodes.
     pub(crate) clock: Arc<dyn WallClock>,
+    /// The changed replicas of all nodes.
+    pub(crate) changes: Changes,
 }
 
 impl Default for Setup {
     fn default() -> Self {
-        let clock = Arc::new(SystemClock);
-        Self { segment_bytes: 1 << 20, scrub: None, eager: None, elections: Elections::Timers, clock }
+        let (clock, changes) = (Arc::new(SystemClock), Changes::default());
+        Self { segment_bytes: 1 << 20, scrub: None, eager: None, elections: Elections::Timers, clock, changes }
     }
 }
 
@@ -271,7 +273,7 @@ impl TestCluster {
             key_indexes: quorate_raft::KeyIndexes::new(Disk::default().vfs(), "/keys".into(), 0),
             catch_up: CatchUp::new(0),
             space: node.space.clone(),
-            changes: Changes::default(),
+            changes: self.setup.changes.clone(),
             transport: Arc::new(Port { net: self.net.clone(), node: id }),
             clock: self.setup.clock.clone(),
             raft: RaftConfig {

@@ -1,0 +1,27 @@
+//! The heartbeats of a Raft group that starts its own elections, such as the metadata group.
+//!
+//! They are sent at the same instants as the node's other periodic work. openraft's own timer would wake every idle node once
+//! more per interval.
+
+use std::time::Duration;
+
+use openraft::{Raft, ServerState, async_runtime::watch::WatchReceiver};
+use tokio::task::JoinSet;
+
+use crate::{state_machine::StateMachine, timer::every, types::TypeConfig};
+
+/// Sends heartbeats whenever the replica leads, until it stops or the result is dropped.
+pub(crate) fn start(raft: Raft<TypeConfig, StateMachine>, interval: Duration) -> JoinSet<()> {
+    JoinSet::from_iter([async move {
+        let mut ticks = every(interval);
+        loop {
+            ticks.tick().await;
+            let state = raft.metrics().borrow_watched().state;
+            if state == ServerState::Shutdown
+                || state == ServerState::Leader && raft.trigger().heartbeat().await.is_err()
+            {
+                return;
+            }
+        }
+    }])
+}
