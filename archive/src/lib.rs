@@ -29,3 +29,20 @@ pub use quorate_archive_format::{Chain, Change, ChunkName, ChunkRef, Hash, OBJEC
 pub use reader::{Reader, Seek, StoredBlock};
 pub use store::{Archive, ArchiveError, MARKER, Operation, Store, Traffic};
 pub use verify::Report;
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_stored_types_are_as_written_down() {
+        use quorate_layout::{assert_pinned, layout};
+        assert_pinned("stored-types.txt", [layout::<crate::point::Point>(), layout::<crate::chunk::Header>()].concat());
+    }
+
+    /// The layout cannot distinguish these two numbers.
+    #[test]
+    fn the_start_of_a_track_is_a_log_index_and_then_an_offset() {
+        let track = crate::Track { start_max: (5, 9), ..quorate_layout::samples().remove(0) };
+        let chunk = crate::ChunkName { index: 5, offset: 9, ..quorate_layout::samples().remove(0) };
+        assert!(track.needs_nothing_before(chunk));
+    }
+}

@@ -23,6 +23,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("quorate-test-runner", &[]),
     ("tracing-attributes", &[]),
     ("quorate-planted-bugs", &[]),
+    ("quorate-layout", &[]),
     ("quorate-cluster-config", &[]),
     ("quorate-record", &[]),
     ("quorate-log-engine", &["quorate-record", "quorate-cluster-config"]),

@@ -191,6 +191,23 @@ mod tests {
     }
 
     #[test]
+    fn each_structure_has_its_layout() {
+        use quorate_layout::hex;
+        let round = RoundHead { salt: 2, number: 3, needed_from: 4, bytes: 5, checksum: 6 };
+        let piece = PieceHead { segment: 2, position: 3, path_bytes: 4, bytes: 5 };
+        assert_eq!(
+            hex(&Current { generation: 2, files: 3 }.encode()),
+            "514a435501000000020000000000000003000000d847f830"
+        );
+        assert_eq!(hex(&encode_file_head(2)), "514a4e4c01000000020000000000000000000000be6e555c");
+        assert_eq!(
+            hex(&round.encode()),
+            "514a524401000000020000000000000003000000000000000400000000000000050000000600000000000000519259f0"
+        );
+        assert_eq!(hex(&piece.encode()), "020000000000000003000000000000000400000005000000");
+    }
+
+    #[test]
     fn a_file_of_a_later_format_is_refused_with_its_number() {
         let mut bytes = Current::default().encode();
         bytes[4] = 2;

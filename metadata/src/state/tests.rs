@@ -178,3 +178,9 @@ fn new_topics_span_the_racks_that_nodes_were_registered_with() {
     create(&mut state, "orders", 2);
     assert!(state.placed().iter().all(|placed| placed.nodes.contains(&NodeId(3))), "{:?}", state.placed());
 }
+
+#[test]
+fn the_stored_types_are_as_written_down() {
+    use quorate_layout::{assert_pinned, layout};
+    assert_pinned("stored-types.txt", [layout::<MetadataCommand>(), layout::<Row>(), layout::<Catalog>()].concat());
+}

@@ -149,3 +149,21 @@ pub(crate) fn join_token(store: &Arc<dyn KvStore>) -> Result<u128, KvError> {
     store.flush()?;
     Ok(token)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_types_are_as_written_down() {
+        use quorate_layout::{assert_pinned, layout};
+        assert_pinned("stored-types.txt", layout::<Identity>());
+    }
+
+    #[test]
+    fn the_keys_of_the_node_do_not_change() {
+        use crate::{health::clocks, node_key, peers::keyring};
+        let keys = [KEY, JOIN_TOKEN, node_key::KNOWN, clocks::TRUSTED_KEY, keyring::KEY, clocks::KEY];
+        assert_eq!(keys, [b"ni", b"nj", b"nk", b"nl", b"np", b"nt"]);
+    }
+}

@@ -20,7 +20,7 @@ use rcgen::{CertificateParams, DistinguishedName, KeyPair};
 
 use crate::{advice, certificates::new_key, data_dir::sync_names};
 
-const KNOWN: &[u8] = &[FAMILY_NODE, b'k'];
+pub(crate) const KNOWN: &[u8] = &[FAMILY_NODE, b'k'];
 const LABEL: &str = "PRIVATE KEY";
 
 /// An error while loading or creating the node key.

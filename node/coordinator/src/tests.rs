@@ -300,3 +300,9 @@ fn a_snapshot_leaves_out_the_offsets_of_deleted_topics() {
     assert_eq!(loaded.committed(&group(), None).len(), 1);
     assert_eq!(state.committed(&group(), None).len(), 1);
 }
+
+#[test]
+fn the_stored_types_are_as_written_down() {
+    use quorate_layout::{assert_pinned, layout};
+    assert_pinned("stored-types.txt", [layout::<crate::Row>(), layout::<crate::TransactionRow>()].concat());
+}

@@ -10,6 +10,8 @@ extern crate alloc;
 pub mod compaction;
 pub mod decode;
 pub mod entries;
+#[cfg(test)]
+mod formats;
 mod idempotency;
 mod producers;
 mod state;

@@ -213,3 +213,22 @@ fn unreadable(id: PartitionId, offset: u64, reason: &str) -> ApiError {
 fn internal(error: impl std::fmt::Display) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, format!("cannot encode the change: {error}"))
 }
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use quorate_record::ProducerStamp;
+
+    use super::*;
+
+    #[test]
+    fn a_row_of_a_newer_build_is_an_error_and_is_not_skipped() {
+        let mut batch = BatchBuilder::new(Compression::None);
+        batch.push(&Record::new(99_u32.to_le_bytes().to_vec(), 0));
+        let batch = batch.build(ProducerStamp::NONE).unwrap();
+        let groups = load(&mut CoordinatorState::default(), batch.clone(), 0);
+        for loaded in [groups, load(&mut TransactionCoordinator::default(), batch, 0)] {
+            assert!(loaded.unwrap_err().contains("newer version"));
+        }
+    }
+}

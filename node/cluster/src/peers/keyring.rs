@@ -15,7 +15,7 @@ use quorate_protocol::tls::PeerTls;
 use quorate_raft::{FAMILY_NODE, KvBatch, KvError, KvStore};
 use tokio::{sync::watch, time::Instant};
 
-const KEY: &[u8] = &[FAMILY_NODE, b'p'];
+pub(crate) const KEY: &[u8] = &[FAMILY_NODE, b'p'];
 
 /// The TLS identity of this node and the peer keys that it trusts.
 #[derive(Debug)]
