@@ -76,15 +76,22 @@ pub enum OpenError {
         reason: String,
     },
     /// The log has a disk format that this build does not support.
-    #[error("{path}: disk format {found} is not supported (this build: {supported}); use the build that wrote it", path = path.display())]
+    #[error("{}: {}; use the build that wrote it", path.display(), unsupported(*found, *supported))]
     Format {
-        /// The segment file.
+        /// The segment or checkpoint file.
         path: PathBuf,
-        /// The format found.
+        /// The format found. It equals `supported` if only the kind of an entry is unknown.
         found: u8,
         /// The format of this build.
         supported: u8,
     },
+}
+
+fn unsupported(found: u8, supported: u8) -> String {
+    match found == supported {
+        true => "an entry is of a kind that this build does not support".to_owned(),
+        false => format!("disk format {found} is not supported (this build: {supported})"),
+    }
 }
 
 /// A failed write or `fsync`. The log is poisoned: it accepts no further writes.

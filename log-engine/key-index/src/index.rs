@@ -105,7 +105,9 @@ impl KeyIndex {
                     state.index_files.push(index_file);
                     continue;
                 }
-                Some(Err(error)) if Shortage::of(&error).is_some() => return Err(error),
+                Some(Err(error)) if Shortage::of(&error).is_some() || error.kind() == io::ErrorKind::Unsupported => {
+                    return Err(error);
+                }
                 Some(Err(error)) => {
                     tracing::warn!(%replica, %error, "a file of the key index is damaged; rebuilding from there on");
                 }

@@ -7,7 +7,8 @@
 //! rows     all other blocks: up to 204 rows of hash 3 × u32, and offset × 2 + is_transactional u64
 //! ```
 //! Integers are little-endian. A checksum also covers the secret, the replica, the offsets and the number of the block, so
-//! a block in the wrong place or of an earlier index counts as damage. Any unknown file is discarded, and rebuilt.
+//! a block in the wrong place or of an earlier index counts as damage. A damaged file is discarded, and rebuilt. One of another
+//! version is kept, and the index does not open.
 
 use std::{
     io::{self, IoSlice},
@@ -73,7 +74,7 @@ impl Owner {
         [(hash.h1 >> 32) as u32, hash.h1 as u32, hash.h2 as u32]
     }
 
-    fn checksum(&self, offsets: &Range<u64>, number: u64, content: &[u8]) -> [u8; 4] {
+    pub(crate) fn checksum(&self, offsets: &Range<u64>, number: u64, content: &[u8]) -> [u8; 4] {
         let place = [self.replica.0, offsets.start, offsets.end, number].map(u64::to_le_bytes);
         crc32c_append(crc32c_append(crc32c(&self.secret), place.as_flattened()), content).to_le_bytes()
     }
@@ -99,9 +100,15 @@ impl IndexFile {
         let owner = Owner { replica, secret, partitions: header.get_u32_le() };
         let (rows, misplaced) = (header.get_u64_le(), Some(header.get_u64_le()).filter(|offset| *offset != u64::MAX));
         verify(&owner, &offsets, 0, &block)?;
+        if !block.starts_with(&MAGIC) {
+            let (path, version) = (shared.path(replica, &offsets), (&block[4..]).get_u32_le());
+            let advice = "use the build that wrote it, or delete the file to have it rebuilt";
+            let message = format!("{}: format {version} is not supported; {advice}", path.display());
+            return Err(io::Error::new(io::ErrorKind::Unsupported, message));
+        }
         let index_file = Self { offsets, rows, misplaced };
-        if !block.starts_with(&MAGIC) || file.size()? != index_file.file_bytes() {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "unknown version, or wrong size"));
+        if file.size()? != index_file.file_bytes() {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "wrong size"));
         }
         Ok((owner, index_file))
     }

@@ -126,3 +126,31 @@ fn a_damaged_block_is_an_error_and_never_a_missing_row() {
     fs::write(&path, bytes).unwrap();
     assert!((0..100).all(|key| offsets_of(&index, key, 0..100, false).is_err()));
 }
+
+/// The file comes from `chaos-tests/tests/fixtures/features-cf08a5b0.tar.gz`.
+#[test]
+fn a_released_file_is_used_without_a_rebuild() {
+    let directory = tempfile::tempdir().unwrap();
+    fs::create_dir(directory.path().join("keys")).unwrap();
+    fs::write(directory.path().join("keys/22-0-20.keys"), include_bytes!("../fixtures/cf08a5b0.keys")).unwrap();
+    let index = open(directory.path(), 22, 1);
+    assert_eq!(index.index_files(), [IndexFile { offsets: 0..20, rows: 20, misplaced: None }]);
+    let hash = index.owner.hash(b"key3");
+    let rows = index.search(&Search { hash, offsets: 0..20, is_backward: false, rows_max: 100 }).unwrap();
+    assert_eq!(rows, [2, 9, 16].map(|offset| Row::at(hash, offset)));
+}
+
+#[test]
+fn a_newer_file_is_an_error_and_is_kept() {
+    let directory = tempfile::tempdir().unwrap();
+    let (index, path) = (open(directory.path(), 1, 1), directory.path().join("keys/1-0-100.keys"));
+    add(&index, 0..100);
+    let mut bytes = fs::read(&path).unwrap();
+    let (header, checksum) = bytes[..BLOCK_BYTES].split_last_chunk_mut().unwrap();
+    header[4] = 2;
+    *checksum = index.owner.checksum(&(0..100), 0, header);
+    fs::write(&path, &bytes).unwrap();
+    let error = KeyIndex::open(index.shared.clone(), ReplicaId(1), 1, false).unwrap_err().to_string();
+    assert!(error.contains("1-0-100.keys: format 2 is not supported"), "{error}");
+    assert_eq!(fs::read(&path).unwrap(), bytes);
+}

@@ -13,7 +13,7 @@ use super::Walk;
 use crate::{
     IndexFile, IndexPoint, LogStart, ReadError, SEGMENT_HEADER_SIZE, SegmentExtent, SegmentHeader, Shortage,
     SparseIndex, VfsFile,
-    format::FileKind,
+    format::{FileKind, foreign_format},
     segment_file::SegmentFile,
     shared::Shared,
     vfs::read_exact_at,
@@ -144,7 +144,7 @@ impl OpenSegment {
                 let (index, whole) = self.build(log, file, extent, log_start)?;
                 let segment_checksum = extent.head_checksum;
                 let index = IndexFile { segment: extent.number, segment_checksum, index };
-                if whole {
+                if whole && !has_foreign_index(log, file) {
                     log.maintenance.push(MaintenanceJob::Index { log: log.clone(), index: index.clone() });
                 }
                 index.index
@@ -184,6 +184,12 @@ impl OpenSegment {
             }
         }
     }
+}
+
+/// Returns true if another build has written the index file, which must then stay unchanged.
+fn has_foreign_index(log: &Shared, file: &SegmentFile) -> bool {
+    let bytes = read_small_file(&*log.vfs, &FileKind::Index.path(&log.directory, file.number), IndexFile::SIZE_MAX);
+    bytes.ok().flatten().is_some_and(|bytes| foreign_format(&bytes).is_some())
 }
 
 /// The index from its file; `None` if the file is missing or damaged.

@@ -10,7 +10,7 @@ use std::{
 use super::{open::at, rewrite_tail::nonzero_end};
 use crate::{
     Checkpoint, LogOptions, OpenError, SEGMENT_HEADER_SIZE, SegmentHeader, SegmentHeaderError, Vfs, VfsFile,
-    format::{FORMAT, FileKind, UNFINISHED_SUFFIX, is_log_file},
+    format::{FORMAT, FileKind, UNFINISHED_SUFFIX, foreign_format, is_log_file},
     vfs::read_exact_at,
     write::read_small_file,
 };
@@ -101,7 +101,7 @@ impl Segments {
                 checkpoint.terms.last().is_none_or(|last| last.index < base_index)
                     && checkpoint.segments.last().is_none_or(|last| last.base_index <= base_index)
             };
-            let checkpoint = load_checkpoint(vfs, directory, listing, number, checksum);
+            let checkpoint = load_checkpoint(vfs, directory, listing, number, checksum)?;
             if let Some(checkpoint) = checkpoint.filter(stands_before) {
                 if base_index <= settled_end {
                     scanned.reverse();
@@ -217,23 +217,27 @@ pub(crate) fn decode_header(
     Ok(Some(SegmentHeader::decode(&head)))
 }
 
-/// The checkpoint of a segment; `None` if it is missing or damaged.
+/// The checkpoint of a segment; `None` if it is missing or damaged. Fails if another build has written it.
 fn load_checkpoint(
     vfs: &dyn Vfs,
     directory: &Path,
     listing: &Listing,
     number: u64,
     segment_checksum: u32,
-) -> Option<Checkpoint> {
+) -> Result<Option<Checkpoint>, OpenError> {
     if !listing.checkpoints.contains(&number) {
-        return None;
+        return Ok(None);
     }
     match read_checkpoint(vfs, directory, number, segment_checksum) {
-        Ok(checkpoint) => checkpoint,
+        Ok(checkpoint) => Ok(checkpoint),
         Err(reason) => {
             let path = FileKind::Checkpoint.path(directory, number);
+            let bytes = read_small_file(vfs, &path, Checkpoint::SIZE_MAX).ok().flatten();
+            if let Some(found) = bytes.and_then(|bytes| foreign_format(&bytes)) {
+                return Err(OpenError::Format { path, found, supported: FORMAT });
+            }
             tracing::warn!(path = %path.display(), reason, "ignoring an unusable checkpoint");
-            None
+            Ok(None)
         }
     }
 }

@@ -237,6 +237,13 @@ fn check(
             let refused = PlantedBug::TornTailTakenForCorruption.is_planted() && torn;
             Ok((durable()? || refused) && !PlantedBug::CorruptionTakenForTornTail.is_planted())
         };
+        if let Some(FrameError::Format(_) | FrameError::Kind(_)) = scanned.stopped {
+            let mut head = [0; BATCH_FRAME_SIZE_MIN];
+            let count = read_at_least(&*found.handle, &mut head, scanned.end, 0).map_err(at(&path))?;
+            if let Some(format) = FrameHeader::foreign(&head[..count], found.checksum) {
+                return Err(OpenError::Format { path, found: format, supported: FORMAT });
+            }
+        }
         match (&scanned.stopped, sealed) {
             (Some(error), Some(_)) => return Err(corrupt(scanned.end, scan.next_index, error.to_string())),
             (None, Some(previous)) if previous.checksum != scanned.end_checksum => {
@@ -253,14 +260,6 @@ fn check(
             // other limits.
             (Some(error @ (FrameError::TooLong { .. } | FrameError::Payload(_))), None) => {
                 return Err(corrupt(scanned.end, scan.next_index, error.to_string()));
-            }
-            (Some(FrameError::Format(_) | FrameError::Kind(_)), None) => {
-                let mut head = [0; BATCH_FRAME_SIZE_MIN];
-                let count = read_at_least(&*found.handle, &mut head, scanned.end, 0).map_err(at(&path))?;
-                if let Some(format) = FrameHeader::foreign(&head[..count], found.checksum) {
-                    return Err(OpenError::Format { path, found: format, supported: FORMAT });
-                }
-                scans.push(scanned);
             }
             _ => scans.push(scanned),
         }

@@ -255,7 +255,7 @@ fn disk() -> Disk {
 }
 
 /// The contents of a copy, opened both with and without a settled log index.
-fn opened(vfs: Arc<dyn Vfs>, directory: &Path) -> String {
+pub(crate) fn opened(vfs: Arc<dyn Vfs>, directory: &Path) -> String {
     let mut text = String::new();
     for settled_through in [None, Some(22)] {
         let (engine, options) = (engine(), LogOptions { settled_through, must_exist: true, ..options(SEGMENT_BYTES) });

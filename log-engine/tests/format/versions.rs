@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use quorate_faulty_vfs::Disk;
 use quorate_log_engine::{
-    Checkpoint, CheckpointError, Frame, FrameError, FrameHeader, IndexFile, IndexFileError, Log, OpenError,
-    SegmentHeader, SegmentHeaderError,
+    Checkpoint, CheckpointError, FRAME_HEADER_SIZE, Frame, FrameError, FrameHeader, IndexFile, IndexFileError, Log,
+    OpenError, Opened, SEGMENT_HEADER_SIZE, SegmentHeader, SegmentHeaderError,
 };
 
 use crate::fixture::{self, Entries, engine, options};
@@ -83,4 +83,56 @@ fn a_log_with_a_segment_of_another_version_is_refused_and_left_alone() {
         }
         assert_eq!(disk.contents(), before);
     }
+}
+
+/// Returns a disk with the fixture, in which the files with this suffix are changed.
+fn changed(suffix: &str, change: impl Fn(&mut [u8])) -> Disk {
+    let mut files = fixture::files();
+    files.iter_mut().filter(|(name, _)| name.ends_with(suffix)).for_each(|(_, bytes)| change(bytes));
+    Disk::of(&Vec::from_iter(files.into_iter().map(|(name, bytes)| (Path::new("/log").join(name), bytes))))
+}
+
+/// Sets the version of a checkpoint or an index, with a valid checksum.
+fn make_newer(bytes: &mut [u8]) {
+    let (content, checksum) = bytes.split_last_chunk_mut().unwrap();
+    content[4] = 2;
+    *checksum = crc32c::crc32c(content).to_le_bytes();
+}
+
+fn open(disk: &Disk) -> Result<Opened, OpenError> {
+    Log::open(&engine(), disk.vfs(), Path::new("/log"), &options(2_048), &mut Entries::default())
+}
+
+#[track_caller]
+fn assert_unsupported(disk: &Disk, expected: &str) {
+    let (before, error) = (disk.contents(), open(disk).unwrap_err());
+    assert!(matches!(error, OpenError::Format { .. }) && error.to_string().contains(expected), "{error}");
+    assert!(disk.contents() == before);
+}
+
+#[test]
+fn a_newer_checkpoint_is_not_taken_for_a_damaged_one() {
+    assert_unsupported(&changed(".checkpoint", make_newer), ".checkpoint: disk format 2 is not supported");
+    assert!(open(&changed("5.checkpoint", |bytes| bytes[4] = 2)).is_ok(), "a damaged one is ignored");
+}
+
+#[test]
+fn a_synced_entry_of_a_newer_kind_is_not_taken_for_damage() {
+    for segment in ["4.log", "5.log"] {
+        let disk = changed(segment, |bytes| {
+            let salt = SegmentHeader::decode(bytes).unwrap().1;
+            let (head, checksum) = bytes[SEGMENT_HEADER_SIZE..][..FRAME_HEADER_SIZE].split_last_chunk_mut().unwrap();
+            head[3] = 99;
+            *checksum = crc32c::crc32c_append(salt, head).to_le_bytes();
+        });
+        assert_unsupported(&disk, "an entry is of a kind that this build does not support");
+    }
+}
+
+#[test]
+fn a_newer_index_is_neither_used_nor_overwritten() {
+    let (disk, intact) = (changed(".index", make_newer), changed("", |_| {}));
+    let (before, read) = (disk.contents(), |disk: &Disk| fixture::opened(disk.vfs(), Path::new("/log")));
+    assert_eq!(read(&disk), read(&intact));
+    assert!(disk.contents() == before);
 }
