@@ -185,7 +185,7 @@ impl StoredChunk {
     pub(crate) async fn header(&self) -> Result<Header, ArchiveError> {
         let (archive, path) = (&self.place.archive, self.path());
         let bytes = archive.get(&path, Some(0..self.name.header_bytes)).await?;
-        Header::decode(&bytes, self.name, None).map(|(header, _)| header).map_err(|why| archive.damaged(&path, why))
+        Header::decode(&bytes, self.name, None).map(|(header, _)| header).map_err(|why| archive.unreadable(&path, why))
     }
 
     pub(crate) async fn block(&self, block: Block) -> Result<Vec<Frame>, ArchiveError> {

@@ -98,12 +98,16 @@ impl Archive {
                 })
             }
             Target::Hash(hash) => {
+                let mut error =
+                    not_found("no readable point with that hash; list its points with `quorate-node archive list`");
                 for point in newest_first {
-                    if self.hash_of(point).await.is_ok_and(|found| found.to_string().eq_ignore_ascii_case(hash)) {
-                        return Ok(point);
+                    match self.hash_of(point).await {
+                        Ok(found) if found.to_string().eq_ignore_ascii_case(hash) => return Ok(point),
+                        Err(newer @ ArchiveError::Unsupported(_)) => error = newer,
+                        _ => {}
                     }
                 }
-                Err(not_found("no readable point with that hash; list its points with `quorate-node archive list`"))
+                Err(error)
             }
             Target::Newest => match newest_first.next() {
                 Some(newest) if newest.is_whole => Ok(newest),

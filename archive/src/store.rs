@@ -45,6 +45,9 @@ pub enum ArchiveError {
     /// The object with this URL differs from what was written.
     #[error("{0} is damaged: {1}")]
     Damaged(String, &'static str),
+    /// The object with this URL is intact, and has a newer format.
+    #[error("{0} was written by a newer build, in a format that this one does not support; upgrade Quorate")]
+    Unsupported(String),
     /// The archive does not have what was asked for, or is not configured.
     #[error("{0}")]
     NotFound(String),
@@ -201,13 +204,23 @@ impl Archive {
         ArchiveError::Damaged(format!("{}/{name}", self.url()), why)
     }
 
-    /// Encodes or decodes an object outside the async worker threads. An error of `work` describes damage.
+    /// Converts the error of a decoder. A newer format is not damage: a backup would continue without that object, and a
+    /// sweep would then delete it.
+    pub(crate) fn unreadable(&self, name: &str, why: &'static str) -> ArchiveError {
+        match why {
+            quorate_archive_format::UNSUPPORTED => ArchiveError::Unsupported(format!("{}/{name}", self.url())),
+            _ => self.damaged(name, why),
+        }
+    }
+
+    /// Encodes or decodes an object outside the async worker threads.
     pub(crate) async fn compute<T: Send + 'static>(
         &self,
         name: &str,
         work: impl FnOnce() -> Result<T, &'static str> + Send + 'static,
     ) -> Result<T, ArchiveError> {
         let done = tokio::task::spawn_blocking(work).await;
-        done.map_err(|error| ArchiveError::Store(self.url(), error.to_string()))?.map_err(|why| self.damaged(name, why))
+        done.map_err(|error| ArchiveError::Store(self.url(), error.to_string()))?
+            .map_err(|why| self.unreadable(name, why))
     }
 }

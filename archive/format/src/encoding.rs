@@ -20,7 +20,8 @@ pub const OBJECT_BYTES_MAX: u64 = 1 << 30;
 
 const MAGIC: &[u8] = b"QRTARCH\x01";
 const MISMATCH: &str = "its checksum does not match";
-const UNSUPPORTED: &str = "this build does not support its format";
+/// The error for bytes that have a valid hash and cannot be decoded. All other errors describe damage.
+pub const UNSUPPORTED: &str = "this build does not support its format";
 
 /// A SHA-256 hash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
