@@ -82,6 +82,7 @@ impl Node {
             .await
             .unwrap_or_else(|error| Err(KvError(error.to_string())))?;
         store_format::check(&store, Identity::is_saved(&store)?)?;
+        store_format::check_level(&*store, seams.build.levels)?;
         let identity = Identity::load(&store)?;
         if identity.is_none() && data_dir.has_replicas() {
             return Err(NodeError::IdentityLost { path: config.data_dir });

@@ -104,6 +104,7 @@ fn run(
     let data_dir = DataDir::open(&config.data_dir)?;
     let store: Arc<dyn KvStore> = seams.store.open(&data_dir.store())?;
     store_format::check(&store, Identity::is_saved(&store)?)?;
+    store_format::check_level(&*store, seams.build.levels)?;
     let identity = Identity::load(&store)?;
     let identity = identity.ok_or_else(|| RescueError::NoIdentity(config.data_dir.clone()))?;
     // Do not start a new journal, so that a dry run makes no significant change to the stopped node.

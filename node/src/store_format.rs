@@ -11,7 +11,8 @@
 
 use std::sync::Arc;
 
-use quorate_raft::{FAMILY_NODE, KvBatch, KvError, KvStore};
+use quorate_metadata::Levels;
+use quorate_raft::{FAMILY_NODE, KvBatch, KvError, KvStore, unsupported_level};
 
 use crate::error::NodeError;
 
@@ -41,6 +42,17 @@ pub(crate) fn check(store: &Arc<dyn KvStore>, used: bool) -> Result<(), NodeErro
          that wrote it"
     );
     Err(NodeError::StoreFormat(reason))
+}
+
+/// Checks the level of the stored metadata. Call it before the journal is replayed, which changes files. Blocks.
+///
+/// # Errors
+/// Fails if the store fails or has a level outside of `levels`.
+pub(crate) fn check_level(store: &dyn KvStore, levels: Levels) -> Result<(), NodeError> {
+    match unsupported_level(store, levels)? {
+        Some(reason) => Err(NodeError::StoreFormat(format!("was left unchanged: {reason}"))),
+        None => Ok(()),
+    }
 }
 
 /// Returns true if the journal is active. Blocks.

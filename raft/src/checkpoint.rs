@@ -87,8 +87,9 @@ impl Checkpoint {
 
     pub(crate) fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
         codec::need(&bytes, 2)?;
-        if bytes.get_u8() != VERSION {
-            return Err(DecodeError::Malformed("checkpoint: its version is not supported by this build"));
+        let version = bytes.get_u8();
+        if version != VERSION {
+            return Err(DecodeError::Unsupported("checkpoint version", version));
         }
         let code = bytes.get_u8();
         let id = codec::get_log_id(&mut bytes)?;
@@ -104,7 +105,7 @@ impl Checkpoint {
             0 => GroupState::Elsewhere,
             1 | 3..=6 => GroupState::Partition(PartitionState::decode(&mut bytes, code)?),
             2 => GroupState::Metadata(Arc::new(MetadataState::decode(&bytes.split_off(0))?)),
-            _ => return Err(DecodeError::Malformed("checkpoint")),
+            _ => return Err(DecodeError::Unsupported("checkpoint kind", code)),
         };
         codec::end(&bytes, "checkpoint")?;
         Ok(Self { membership, state })

@@ -48,7 +48,7 @@ pub use cold_reads::{ColdReads, FetchError};
 pub use disk_space::DiskSpace;
 pub use election::{Ballot, LogTail};
 pub use environment::{Elections, Environment, is_log_directory, log_directory};
-pub use metadata::{MetadataError, MetadataReplica, stored_nodes};
+pub use metadata::{MetadataError, MetadataReplica, stored_nodes, unsupported_level};
 pub use open::ReplicaOpenError;
 pub use partition::{
     AppendError, AppendKind, AppendTicket, Appended, BatchKeys, CleanerLimits, CompactedRange, CompactionStatus, Cut,

@@ -1,5 +1,7 @@
 //! Opens a replica's log. The files on disk and the key-value store must agree, or the replica is not started.
 
+use std::io;
+
 use bytes::Bytes;
 use quorate_cluster_config::ReplicaId;
 use quorate_log_engine::{FrameKind, Log, LogOptions, OpenError, Opened, RecoveredEntry, Recovery, Shortage};
@@ -80,6 +82,8 @@ struct LogRecovery<'a> {
     /// Only for partitions.
     partition: Option<&'a mut PartitionRecovery>,
     memberships: Memberships,
+    /// True if the checkpoint has the format of another build.
+    is_unsupported: bool,
 }
 
 const FROM_ANOTHER_LIFE: &str =
@@ -98,7 +102,9 @@ impl LogRecovery<'_> {
 impl Recovery for LogRecovery<'_> {
     fn restore(&mut self, next_index: u64, state: Bytes) -> Result<(), String> {
         self.check_new()?;
-        let checkpoint = Checkpoint::decode(state).map_err(|error| error.to_string())?;
+        let checkpoint = Checkpoint::decode(state)
+            .inspect_err(|error| self.is_unsupported = error.is_unsupported())
+            .map_err(|error| error.to_string())?;
         match (&mut self.partition, checkpoint.state) {
             (Some(recovery), GroupState::Partition(state)) => recovery.restore(state),
             // `metadata::catch_up` installs this state once the log is open.
@@ -178,9 +184,17 @@ fn open(
         committed,
         partition: partition.as_deref_mut(),
         memberships: Memberships::default(),
+        is_unsupported: false,
     };
     let directory = environment.replica_directory(record.log);
-    let opened = Log::open(&environment.engine, environment.vfs.clone(), &directory, &options, &mut recovery)?;
+    let opened = Log::open(&environment.engine, environment.vfs.clone(), &directory, &options, &mut recovery);
+    let opened = opened.map_err(|error| match error {
+        // A contradiction counts as damage, for which the cluster would replace an intact replica.
+        OpenError::Contradiction { path, reason } if recovery.is_unsupported => {
+            OpenError::Io { path, source: io::Error::new(io::ErrorKind::Unsupported, reason) }
+        }
+        other => other,
+    })?;
     let LogRecovery { memberships, .. } = recovery;
     let Opened { log, torn_bytes, rewritten_bytes, scanned_from } = opened;
     let inconsistent = |reason| Err(ReplicaOpenError::Inconsistent { replica, reason });

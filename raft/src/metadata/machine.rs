@@ -209,6 +209,18 @@ pub fn stored_nodes(store: &dyn KvStore) -> Result<Vec<NodeRow>, KvError> {
     Ok(store.scan(&[ROWS, b"n"].concat())?.into_iter().filter_map(node).collect())
 }
 
+/// Checks the level of the stored metadata without reading its other rows, which a newer build may have written.
+/// Returns the reason why a build with these levels must not use the store, if there is one.
+///
+/// # Errors
+/// Fails if the store cannot be read.
+pub fn unsupported_level(store: &dyn KvStore, levels: Levels) -> Result<Option<String>, KvError> {
+    let Some(value) = store.get(&row_key(b'l', 0))? else { return Ok(None) };
+    let mut state = MetadataState::default();
+    state.load(vec![bincode::deserialize(&value).map_err(|_| malformed("level"))?]);
+    Ok(state.check_understood(levels).err())
+}
+
 fn row_key(kind: u8, id: u64) -> Vec<u8> {
     [ROWS, &[kind], &id.to_be_bytes()].concat()
 }
@@ -307,7 +319,14 @@ fn encode_reply(reply: &MetadataReply) -> io::Result<Bytes> {
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
+    use quorate_cluster_config::{NodeId, ReplicaId};
+    use quorate_layout::{assert_pinned, hex, samples};
+
     use super::*;
+    use crate::{
+        checkpoint::{Checkpoint, GroupState},
+        types::{Membership, log_id},
+    };
 
     #[test]
     fn each_revoked_key_has_a_row_of_its_own_until_it_is_forgotten() {
@@ -317,5 +336,33 @@ mod tests {
         assert_eq!(bincode::deserialize::<Row>(&stored.puts[0].1).unwrap(), row(1, Some(7)));
         let forgotten = put_row(KvBatch::default(), &row(1, None)).unwrap();
         assert_eq!((forgotten.puts.len(), forgotten.deletes), (0, vec![stored.puts[0].0.clone()]));
+    }
+
+    /// With a changed key, an update or a deletion would leave the row of an earlier build in the store.
+    #[test]
+    fn the_keys_of_rows_are_as_written_down() {
+        let line = |row: &Row| {
+            let name: String = format!("{row:?}").chars().take_while(char::is_ascii_alphabetic).collect();
+            let KvBatch { puts, deletes } = put_row(KvBatch::default(), row).unwrap();
+            format!("{name} {}", hex(deletes.first().unwrap_or_else(|| &puts[0].0)))
+        };
+        assert_pinned("stored-keys.txt", samples().iter().map(line));
+    }
+
+    #[test]
+    fn the_applied_position_and_a_snapshot_have_their_layout() {
+        let nodes = std::collections::BTreeMap::from([(ReplicaId(6), NodeId(8)), (ReplicaId(7), NodeId(9))]);
+        let voters = vec![BTreeSet::from([ReplicaId(6)]), BTreeSet::from([ReplicaId(7)])];
+        let membership = StoredMembership::new(Some(log_id(2, 3)), Membership::new(voters, nodes).unwrap());
+        let (applied, id) = ("0104000000000000000500000000000000", "0102000000000000000300000000000000");
+        let voters = "02000100060000000000000001000700000000000000";
+        let nodes = "02000600000000000000080000000000000007000000000000000900000000000000";
+        assert_eq!(hex(&encode_position(log_id(4, 5), &membership)), [applied, id, voters, nodes].concat());
+
+        let mut state = MetadataState::default();
+        state.load(vec![Row::Level(10)]);
+        let rows = hex(&bincode::serialize(&state.rows()).unwrap());
+        let snapshot = Checkpoint { membership, state: GroupState::Metadata(Arc::new(state)) };
+        assert_eq!(hex(&snapshot.encode()), ["0202", id, "38000000", voters, nodes, "0a000000", &rows].concat());
     }
 }

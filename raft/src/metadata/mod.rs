@@ -4,6 +4,6 @@ mod machine;
 mod replica;
 
 pub(crate) use machine::MetadataMachine;
-pub use machine::stored_nodes;
+pub use machine::{stored_nodes, unsupported_level};
 pub(crate) use replica::catch_up;
 pub use replica::{MetadataError, MetadataReplica};
