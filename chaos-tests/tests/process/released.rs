@@ -2,6 +2,9 @@
 //! `tests/fixtures/make-node.sh` created them with the binaries of that release. Another directory, from
 //! `tests/fixtures/make-compacted.sh`, has compacted runs, and one from `make-transactions.sh` has transactions.
 
+mod features;
+mod newer;
+
 use std::{
     collections::BTreeSet,
     fs,
@@ -22,8 +25,8 @@ fn value(number: u32, codec: &str) -> String {
 
 /// The number of records left in each partition of topic `orders`. The first 100 of partition 0 were trimmed.
 const RECORDS: [usize; 2] = [684, 756];
-/// The committed offsets of group `billing` in these partitions.
-const COMMITTED: [u64; 2] = [777, 23];
+/// Each release, with the committed offsets of group `billing` in these partitions.
+const RELEASES: [(&str, [u64; 2]); 3] = [("8424bcc", [777, 23]), ("0085273", [784, 16]), ("cf08a5b0", [776, 24])];
 
 /// The records of one partition with their offsets, in the order of reading.
 fn partition(read: &str, partition: u32) -> Vec<(u64, &str)> {
@@ -34,12 +37,8 @@ fn partition(read: &str, partition: u32) -> Vec<(u64, &str)> {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_data_directory_of_each_release_opens_whole() {
     let _alone = alone().await;
-    let archives = fs::read_dir(fixtures()).unwrap().map(|entry| entry.unwrap().path());
-    let archives: Vec<_> =
-        archives.filter(|path| path.file_name().unwrap().to_str().unwrap().starts_with("node-")).collect();
-    assert!(!archives.is_empty());
-    for archive in archives {
-        opens_whole(&archive).await;
+    for (release, committed) in RELEASES {
+        opens_whole(&fixtures().join(format!("node-{release}.tar.gz")), committed).await;
     }
 }
 
@@ -47,18 +46,25 @@ fn fixtures() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures")
 }
 
-/// Returns a node that is not running yet, and has the contents of the archive as its data.
-async fn unpacked(archive: &Path, directory: &Path) -> Node {
+fn node_in(directory: &Path) -> Node {
     let ports = free_ports(2);
     let way_in = WayIn::Seeds(format!("127.0.0.1:{}", ports[1]));
-    let node = Node::new(NodeKind::Shipped, directory, (ports[0], ports[1]), way_in);
-    fs::create_dir_all(&node.data_dir).unwrap();
-    let unpack = ["-xzf", archive.to_str().unwrap(), "-C", node.data_dir.to_str().unwrap()];
-    Cli::of(Path::new("tar")).ok(&unpack, b"").await;
+    Node::new(NodeKind::Shipped, directory, (ports[0], ports[1]), way_in)
+}
+
+async fn unpack(archive: &Path, directory: &Path) {
+    fs::create_dir_all(directory).unwrap();
+    Cli::of(Path::new("tar")).ok(&["-xzf", archive.to_str().unwrap(), "-C", directory.to_str().unwrap()], b"").await;
+}
+
+/// Returns a node that is not running yet, and has the contents of the archive as its data.
+async fn unpacked(archive: &Path, directory: &Path) -> Node {
+    let node = node_in(directory);
+    unpack(archive, &node.data_dir).await;
     node
 }
 
-async fn opens_whole(archive: &Path) {
+async fn opens_whole(archive: &Path, offsets: [u64; 2]) {
     let directory = tempfile::tempdir().unwrap();
     let mut node = unpacked(archive, directory.path()).await;
     let cli = Cli::new(&node.client_address());
@@ -90,7 +96,7 @@ async fn opens_whole(archive: &Path) {
         let group = cli.ok(&["--output", "json", "group", "describe", "billing"], b"").await;
         let group: serde_json::Value = serde_json::from_slice(&group).unwrap();
         let committed = group["partitions"].as_array().unwrap().iter().map(|partition| partition["committed"].as_u64());
-        assert_eq!(committed.collect::<Vec<_>>(), COMMITTED.map(Some));
+        assert_eq!(committed.collect::<Vec<_>>(), offsets.map(Some));
         let topics: Vec<TopicName> = client.topics().await.unwrap().into_iter().map(|topic| topic.name).collect();
         assert!(!topics.contains(&"gone".parse().unwrap()), "{topics:?}");
 
