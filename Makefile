@@ -12,44 +12,18 @@ export CARGO
 # The user's own rustc wrapper, such as sccache: scripts/rustc-for-tests.sh calls it.
 export NEXT_RUSTC_WRAPPER := $(if $(findstring rustc-for-tests,$(RUSTC_WRAPPER)),,$(RUSTC_WRAPPER))
 
-.PHONY: demo test test-late kafka-clients http console s3 install simulate chaos chaos-tests planted soak verify lint-scripts fix expectations release \
-	packaging installed from-git bench bench-builds bench-kafka bench-compaction bench-transactions bench-keys bench-archive bench-http bench-engine build \
-	build-times programs optimized simulator rocksdb rocksdb-release rocksdb-bindings help
+.PHONY: demo test test-late kafka-clients http console s3 install simulate chaos chaos-tests planted soak verify lint-scripts fix expectations \
+	build build-times programs optimized simulator rocksdb rocksdb-release rocksdb-bindings help
 
 help:
-	@echo "make demo    replicate a file across three nodes, kill one node, and verify that no line is lost"
-	@echo "make test    run the Rust tests; SUITE=node/tests/kafka and TEST=name select, SEED and LATE=1 replay: see CONTRIBUTING.md"
-	@echo "make test-late   rerun the virtual-time tests with other seeds and late wake-ups"
-	@echo "make kafka-clients   run unmodified Kafka clients, and the test suites of some, against a cluster; CLIENTS selects clients"
-	@echo "make http    test the HTTP API with curl, an EventSource and schemathesis, including while nodes are killed"
-	@echo "make console test all console pages in a browser; PICTURES sets a directory for screenshots"
-	@echo "make s3      test backups, restores and tiered topics against SeaweedFS, which micromamba installs; WEED names another copy"
-	@echo "make install install optimized quorate and quorate-node binaries into cargo's bin directory, or PREFIX/bin"
-	@echo "make optimized   build the same binaries in target/release"
-	@echo "make build   build everything that make test runs"
-	@echo "make release build the archives, Debian packages, the container image and the Helm chart, in dist/"
-	@echo "make packaging   check packaging/ with the binaries of make demo; takes a few minutes; installs tools with apt"
-	@echo "make installed   install and test the output of make release on fresh systems; requires root"
-	@echo "make from-git    install the last commit with cargo install --git, and build an application that depends on it"
-	@echo "make simulate    run clusters under faults in virtual time; SEEDS=1-1000 selects seeds, SEED=N replays one, ARGS adds options,"
-	@echo "                 DEV=1 uses the build of make test"
-	@echo "make chaos-tests run the chaos tests that need real processes, with fixed seeds"
-	@echo "make chaos   run those tests, then a cluster under all faults for two minutes; SEED selects the fault schedule"
-	@echo "make planted check that the simulation detects every deliberately planted bug; accepts SEED"
-	@echo "make soak    run the log engine's random tests (1 hour), new simulated seeds (1 hour) and a real cluster (4 hours); accepts SOAK_CASES, SEED"
-	@echo "make verify  check formatting, lints and documentation; changes no source file"
-	@echo "make fix     fix the problems that make verify reports, where tools can"
-	@echo "make expectations   regenerate expected test outputs and generated documents; review the diff before you commit it"
-	@echo "make build-times    measure the CPU time of a cold make demo and make test, by crate"
-	@echo "make bench   measure throughput, latency and memory of three local nodes, compared with the raw disk: see docs/benchmarks.md"
-	@echo "make bench-builds   measure CPU time, latency and scale; BASELINE=DIR compares with another build: see docs/benchmarks.md"
-	@echo "make bench-kafka    benchmark Quorate and Apache Kafka with Kafka client tools: see docs/benchmarks.md"
-	@echo "make bench-compaction   benchmark log compaction in Quorate and Apache Kafka: see docs/benchmarks.md"
-	@echo "make bench-transactions benchmark transactions in Quorate and Apache Kafka: see docs/benchmarks.md"
-	@echo "make bench-keys     benchmark conditional appends in Quorate, NATS JetStream and PostgreSQL: see docs/benchmarks.md"
-	@echo "make bench-archive  measure backups, restores and tiered topics: see docs/benchmarks.md"
-	@echo "make bench-http     measure the load that subscribers, NDJSON and consoles put on a node: see docs/benchmarks.md"
-	@echo "make bench-engine   benchmark the log engine alone, compared with a plain write+fdatasync loop"
+	@echo "make demo     replicate a file across three nodes, kill one node, and verify that no line is lost"
+	@echo "make test     run the Rust tests; SUITE=node/tests/kafka and TEST=name select some"
+	@echo "make chaos    run clusters of real processes under faults, and check every record; SEED selects the faults"
+	@echo "make bench    measure throughput, latency and memory of three local nodes, compared with the raw disk"
+	@echo "make install  install optimized quorate and quorate-node binaries into cargo's bin directory, or PREFIX/bin"
+	@echo "make verify   check formatting, lints and documentation; changes no source file"
+	@echo
+	@echo "CONTRIBUTING.md lists the other test suites and the release targets, and docs/benchmarks.md the other benchmarks."
 
 rocksdb:
 	@raft/rocksdb/configure.sh "$(TARGET)" debug >/dev/null
@@ -121,22 +95,6 @@ install: rocksdb-release
 	QUORATE_COMMIT=$(COMMIT) $(CARGO) install --locked $(if $(PREFIX),--root $(PREFIX)) --path cli
 	QUORATE_COMMIT=$(COMMIT) $(CARGO) install --locked $(if $(PREFIX),--root $(PREFIX)) --path node
 
-# docs/install.md describes the artifacts. Build on Debian 12: binaries built there also run on older systems.
-release: rocksdb-release
-	@packaging/release.sh "$(TARGET)"
-
-packaging: programs
-	@packaging/tools.sh "$(TARGET)/packaging"
-	@packaging/check.sh "$(BIN)" "$(TARGET)"
-
-# Installs the output of `make release` on separate, fresh systems. Requires root.
-installed:
-	@{ command -v debootstrap && command -v systemd-nspawn; } >/dev/null || { apt-get update -qq && apt-get install -y -qq debootstrap systemd-container; }
-	@packaging/system_check.sh dist "$(TARGET)/packaging"
-
-from-git: rocksdb
-	@packaging/git_check.sh "$(TARGET)"
-
 SIMULATOR := --profile simulation --locked --package quorate-chaos-tests --no-default-features
 simulator: rocksdb
 	$(CARGO) build $(SIMULATOR)
@@ -193,29 +151,4 @@ expectations:
 	@for name in reference as_written_down scripts:: holds_the_seeds; do \
 	    SNAPSHOTS=overwrite TRYCMD=overwrite $(MAKE) --no-print-directory test TEST=$$name || exit; done
 
-bench: optimized
-	@scripts/bench.sh "$(OPTIMIZED)"
-
-bench-builds: optimized
-	@scripts/bench-builds.py $(if $(BASELINE),"$(BASELINE)") "$(OPTIMIZED)"
-
-bench-kafka: optimized
-	@scripts/bench-kafka.py "$(OPTIMIZED)"
-
-bench-compaction: optimized
-	@scripts/bench-compaction.py "$(OPTIMIZED)"
-
-bench-transactions: optimized
-	@scripts/bench-transactions.py "$(OPTIMIZED)"
-
-bench-keys: optimized
-	@scripts/bench-keys.py "$(OPTIMIZED)"
-
-bench-archive: optimized $(WEED)
-	@scripts/bench-archive.py "$(OPTIMIZED)" "$(WEED)"
-
-bench-http: optimized
-	@scripts/bench-http.py "$(OPTIMIZED)"
-
-bench-engine:
-	$(CARGO) bench --locked --package quorate-log-engine
+include packaging/rules.mk scripts/bench.mk

@@ -1,0 +1,19 @@
+# The release artifacts and their checks. Included by the Makefile.
+
+.PHONY: release packaging installed from-git
+
+# docs/install.md describes the artifacts. Build on Debian 12: binaries built there also run on older systems.
+release: rocksdb-release
+	@packaging/release.sh "$(TARGET)"
+
+packaging: programs
+	@packaging/tools.sh "$(TARGET)/packaging"
+	@packaging/check.sh "$(BIN)" "$(TARGET)"
+
+# Installs the output of `make release` on separate, fresh systems. Requires root.
+installed:
+	@{ command -v debootstrap && command -v systemd-nspawn; } >/dev/null || { apt-get update -qq && apt-get install -y -qq debootstrap systemd-container; }
+	@packaging/system_check.sh dist "$(TARGET)/packaging"
+
+from-git: rocksdb
+	@packaging/git_check.sh "$(TARGET)"

@@ -1,0 +1,30 @@
+# The benchmarks, which docs/benchmarks.md describes. Included by the Makefile.
+
+.PHONY: bench bench-builds bench-kafka bench-compaction bench-transactions bench-keys bench-archive bench-http bench-engine
+
+bench: optimized
+	@scripts/bench.sh "$(OPTIMIZED)"
+
+bench-builds: optimized
+	@scripts/bench-builds.py $(if $(BASELINE),"$(BASELINE)") "$(OPTIMIZED)"
+
+bench-kafka: optimized
+	@scripts/bench-kafka.py "$(OPTIMIZED)"
+
+bench-compaction: optimized
+	@scripts/bench-compaction.py "$(OPTIMIZED)"
+
+bench-transactions: optimized
+	@scripts/bench-transactions.py "$(OPTIMIZED)"
+
+bench-keys: optimized
+	@scripts/bench-keys.py "$(OPTIMIZED)"
+
+bench-archive: optimized $(WEED)
+	@scripts/bench-archive.py "$(OPTIMIZED)" "$(WEED)"
+
+bench-http: optimized
+	@scripts/bench-http.py "$(OPTIMIZED)"
+
+bench-engine:
+	$(CARGO) bench --locked --package quorate-log-engine
