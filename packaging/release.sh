@@ -8,7 +8,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 target=$(realpath -m "$1") out=${3:-dist}
-version=$(sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"/\1/p' Cargo.toml)
+version=$(packaging/version.sh)
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export SOURCE_DATE_EPOCH LC_ALL=C.UTF-8
 name=quorate-$version-x86_64-linux
