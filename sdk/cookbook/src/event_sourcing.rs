@@ -10,6 +10,8 @@ mod projection;
 use quorate::{Client, ErrorCode, Record, TopicConfig, TopicName, TopicOptionChanges};
 use serde::{Deserialize, Serialize};
 
+// Programs written for 0085273 import it from here.
+pub use crate::partition_event_sourcing::Refused;
 use crate::{Error, unix_time_ms};
 pub use account::{Account, Command, Event, Rejected};
 pub use projection::Projection;

@@ -3,6 +3,7 @@
 //! | task | module | command |
 //! |---|---|---|
 //! | event sourcing: aggregates with optimistic concurrency, snapshots and a projection | [`event_sourcing`] | `cargo run -p quorate-cookbook --example event_sourcing` |
+//! | event sourcing with decisions across all aggregates of a partition | [`partition_event_sourcing`] | |
 //! | audit trail: append-only, with a tamper-evident hash chain | [`audit_trail`] | `… --example audit_trail` |
 //! | a replayable pipeline into a database, exactly once | [`pipeline`] | `… --example pipeline` |
 //! | a pipeline between topics with a dead-letter topic, exactly once in transactions | [`invoicing`] | `… --example invoicing` |
@@ -20,6 +21,7 @@ pub mod event_sourcing;
 pub mod fan_out;
 pub mod feature_flags;
 pub mod invoicing;
+pub mod partition_event_sourcing;
 pub mod pipeline;
 
 mod setup;
