@@ -13,7 +13,7 @@ export CARGO
 export NEXT_RUSTC_WRAPPER := $(if $(findstring rustc-for-tests,$(RUSTC_WRAPPER)),,$(RUSTC_WRAPPER))
 
 .PHONY: demo test test-late kafka-clients http console s3 install simulate chaos chaos-tests planted soak verify lint-scripts fix expectations \
-	build build-times programs optimized simulator rocksdb rocksdb-release rocksdb-bindings help
+	api build build-times programs optimized simulator rocksdb rocksdb-release rocksdb-bindings help
 
 help:
 	@echo "make demo     replicate a file across three nodes, kill one node, and verify that no line is lost"
@@ -139,6 +139,10 @@ verify: rocksdb lint-scripts
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-default-features --no-deps --quiet
 	@if $(CARGO) deny --version >/dev/null 2>&1; then $(CARGO) deny --locked check bans licenses sources; \
 	else echo "cargo-deny is not installed: licenses and duplicates were not checked (cargo install cargo-deny)"; fi
+
+# Compares the public Rust API with that of the releases. It reuses what `make verify` has compiled.
+api: rocksdb
+	@scripts/api/check.py --against sdk/released/*/api.txt
 
 fix: rocksdb
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
