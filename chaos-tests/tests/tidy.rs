@@ -112,6 +112,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     // Uses the log engine only for `quorate log inspect`, which reads the files of a node that may be down.
     ("quorate-cli", &["quorate", "quorate-views", "quorate-log-engine", "quorate-cluster-config"]),
     ("quorate-cookbook", &["quorate", "quorate-testing"]),
+    ("quorate-released", &[]),
     ("quorate-released-8424bcc", &[]),
     ("quorate-released-cookbook-8424bcc", &["quorate", "quorate-testing"]),
     (
