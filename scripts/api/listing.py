@@ -38,8 +38,10 @@ class Listing:
         while self.pending:
             item = self.pending.pop()
             self.facts.update(self._describe(item, self.names[item], self._formatter(item)))
-        # Without a path to an item, a program cannot construct it, match it or implement it.
-        self.facts -= {(path, fact) for path, fact in self.facts if path.startswith("_::") and fact.startswith(("has only", "requires"))}
+        # Without a path or a type alias for an item, a program cannot construct it, match it or implement it.
+        aliased = tuple(fact.partition(" = ")[2].partition("<")[0] for _, fact in self.facts if fact.startswith("type") and " = " in fact)
+        unnamed = {path for path, _ in self.facts if path.startswith("_::") and not path.startswith(aliased)}
+        self.facts -= {(path, fact) for path, fact in self.facts if path in unnamed and fact.startswith(("has only", "requires"))}
 
     def _export_all(self, module: Item, prefix: str) -> None:
         for item in module.children(module.inner["items"]):
