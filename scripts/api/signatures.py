@@ -44,7 +44,7 @@ class Formatter:
             case "impl_trait", bounds:
                 return f"impl {self.bounds(bounds)}"
             case "trait_bound", bound:
-                return "?" * (bound["modifier"] == "maybe") + self.path(bound["trait"])
+                return ("?" if bound["modifier"] == "maybe" else "") + self.path(bound["trait"])
             case "use", captures:
                 return f"use<{', '.join(map(self.type, captures))}>"
             case "dyn_trait", dyn:
