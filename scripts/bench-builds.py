@@ -6,7 +6,7 @@
 The variables are set for the nodes. The client is that of the last build, and ratios are to the first one.
 
 In the environment:
-    ROWS               some of small, kafka, latency, bulk, tls and scale [all but scale]
+    ROWS               some of small, kafka, idle, failover, latency, bulk, tls and scale [all but scale]
     RUNS=3             rounds; a figure is the median of that many runs
     RUN_SECONDS=5      the duration of one run
     SCALE="1 10"       the thousands of partitions in the row `scale`; 10 needs a hard limit of 16,384 open files
@@ -15,6 +15,7 @@ In the environment:
 
 import json
 import os
+import random
 import signal
 import statistics
 import subprocess
@@ -22,6 +23,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any
@@ -77,6 +79,9 @@ class Cluster:
         time.sleep(SECONDS)
         return (cpu_seconds(pids) - before) / SECONDS * 100
 
+    def memory_bytes(self, kind: str = "RssAnon") -> list[int]:
+        return [1024 * int(Path(f"/proc/{pid}/status").read_text().split(f"{kind}:")[1].split()[0]) for pid in self.pids()]
+
     def is_healthy(self) -> bool:
         return subprocess.run([self.client, "cluster", "health"], env=self.environment, capture_output=True, timeout=60).returncode == 0
 
@@ -91,11 +96,13 @@ half_rates: list[int] = []
 
 def small(start: Start) -> Figures:
     cluster = start()
+    empty = sum(cluster.memory_bytes())
     cluster.create("small", 300)
     pids = ",".join(map(str, cluster.pids()))
     result = cluster.call(f"{SMALL} --topic small --one-at-a-time --producers 300 --node-pids {pids}")
     yield "300 partitions, saturated: CPU time per batch, µs", result["node_cpu_us_per_message"]
     yield "300 partitions, saturated: batches/s", result["messages_per_s"]
+    yield "300 partitions, saturated: memory per replica, KB", (sum(cluster.memory_bytes()) - empty) / 900 / 1e3
     yield "one record in flight: p50, ms", cluster.call(f"{SMALL} --partitions 1 --one-at-a-time")["ack_ms"]["p50"]
 
 
@@ -106,10 +113,30 @@ def kafka(start: Start) -> Figures:
     yield "100 partitions, 1,000 records/s: p50, ms", result["p50_ms"]
 
 
+def idle(start: Start) -> Figures:
+    cluster = start()
+    empty = sum(cluster.memory_bytes())
+    cluster.create("idle", 1000)
+    yield "1,000 idle partitions: % of a core", cluster.idle_percent()
+    yield "1,000 idle partitions: memory per replica, KB", (sum(cluster.memory_bytes()) - empty) / 3000 / 1e3
+
+
+def failover(start: Start) -> Figures:
+    cluster = start()
+    cluster.create("failover", 60)
+    until("the leaders are balanced", lambda: cluster.leaders_on(3) >= 15)
+    with ThreadPoolExecutor() as pool:
+        load = pool.submit(cluster.call, "bench latency --size 200 --seconds 4 --topic failover --rate 1000")
+        # The nodes' timers start with the cluster, so a fixed delay would always hit the same phase.
+        time.sleep(random.uniform(2, 2.5))
+        cluster.local("kill 3")
+        yield "60 partitions: longest wait after kill -9, ms", load.result()["ack_ms"]["max"]
+
+
 def latency(start: Start) -> Figures:
     cluster, p50 = start(), {}
     cluster.create("p1000", 1000)
-    yield "1,000 idle partitions: % of a core", cluster.idle_percent()
+    time.sleep(SETTLE_SECONDS)
     cluster.create("p100", 100)
     cluster.create("p4", 4)
     for partitions in (4, 100, 1000):
@@ -149,8 +176,7 @@ def scale(start: Start) -> Figures:
             cluster.create(f"t{topic}", 1000)
         yield f"{label}: creation of 1,000, s", (time.monotonic() - began) / thousands
         yield f"{label}: idle, % of a core", cluster.idle_percent()
-        resident = (Path(f"/proc/{pid}/status").read_text().split("VmRSS:")[1].split()[0] for pid in cluster.pids())
-        yield f"{label}: memory of a node, MB", max(map(int, resident)) * 1024 / 1e6
+        yield f"{label}: memory of a node, MB", max(cluster.memory_bytes("VmRSS")) / 1e6
         yield from fail_over(cluster, label)
         cluster.stop()
 
@@ -168,7 +194,7 @@ def fail_over(cluster: Cluster, label: str) -> Figures:
     yield f"{label}: healthy after a restart, s", time.monotonic() - began
 
 
-ROWS = {row.__name__: row for row in (small, kafka, latency, bulk, tls, scale)}
+ROWS = {row.__name__: row for row in (small, kafka, idle, failover, latency, bulk, tls, scale)}
 
 
 def main() -> None:
