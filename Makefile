@@ -13,7 +13,7 @@ export CARGO
 export NEXT_RUSTC_WRAPPER := $(if $(findstring rustc-for-tests,$(RUSTC_WRAPPER)),,$(RUSTC_WRAPPER))
 
 .PHONY: demo test test-late kafka-clients http console s3 install simulate chaos chaos-tests planted soak verify lint-scripts fix expectations \
-	api build build-times programs optimized simulator rocksdb rocksdb-release rocksdb-bindings help
+	api mixed-versions build build-times programs optimized simulator rocksdb rocksdb-release rocksdb-bindings help
 
 help:
 	@echo "make demo     replicate a file across three nodes, kill one node, and verify that no line is lost"
@@ -111,6 +111,10 @@ chaos-tests:
 SEED ?= 1
 chaos: chaos-tests
 	"$(BIN)/quorate-chaos" run --profile quick --transactions --key-streams --archive --seed $(SEED)
+
+# BASELINE is a directory with the binaries of the last release.
+mixed-versions: programs
+	@chaos-tests/tests/mixed_versions.py "$(BASELINE)" "$(BIN)"
 
 # The binary with deliberately planted bugs is kept separate from the others.
 planted: rocksdb
