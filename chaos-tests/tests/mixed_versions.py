@@ -6,6 +6,7 @@
 
 import json
 import os
+import random
 import signal
 import subprocess
 import sys
@@ -81,11 +82,12 @@ class Cluster:
 
 
 def feed(producer, done):
-    count = 0
-    while not done.wait(0.02):
-        producer.stdin.write("".join(f"{number}:{number}\n" for number in range(count, count + 20)))
+    """Writes about 1,000 records/s, with pauses: only a follower with all committed entries can take over, even the slower one."""
+    count, pauses = 0, random.Random(1)
+    while not done.wait(pauses.uniform(0, 0.2)):
+        producer.stdin.write("".join(f"{number}:{number}\n" for number in range(count, count + 100)))
         producer.stdin.flush()
-        count += 20
+        count += 100
     producer.stdin.close()
     return count
 
