@@ -21,7 +21,7 @@ use openraft::{
 };
 use parking_lot::Mutex;
 use quorate_cluster_config::ReplicaId;
-use quorate_log_engine::{FRAME_HEADER_SIZE, Frame, Log, LogFailure, LogStart, ReadPlan, ReadStart, SegmentInfo};
+use quorate_log_engine::{Frame, Log, LogFailure, LogStart, ReadPlan, ReadStart, SegmentInfo};
 use tokio::sync::{oneshot, watch};
 
 use crate::{
@@ -104,7 +104,7 @@ fn durable_end(log: &Log) -> DurableEnd {
 }
 
 impl LogStore {
-    /// `catch_up` bounds how fast old entries are read for replicas that lag.
+    /// `catch_up` bounds how many old entries are read at once for replicas that lag.
     pub(crate) fn new(opened: OpenedLog, partition: Option<Arc<PartitionMachine>>, catch_up: CatchUp) -> Self {
         let OpenedLog { log, committed, scanned_from, mut memberships, snapshots } = opened;
         memberships.settle(committed);
@@ -281,7 +281,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         let mut entries: Vec<Entry> = Vec::new();
         // openraft requires the whole range, so read on in steps of `READ_BYTES_MAX`.
         while start + (entries.len() as u64) < end {
-            let (more, _) = self.read(start + entries.len() as u64, end, READ_BYTES_MAX).await?;
+            let more = self.read(start + entries.len() as u64, end, READ_BYTES_MAX).await?;
             if more.is_empty() {
                 return Err(io::Error::other(format!("the log has no entry at {}", start + entries.len() as u64)));
             }
@@ -300,7 +300,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
             if start >= end {
                 return Ok(None);
             }
-            let (entries, _) = log.read(start, end, READ_BYTES_MAX).await?;
+            let entries = log.read(start, end, READ_BYTES_MAX).await?;
             let next = start + entries.len() as u64;
             // Nothing more to read means that the log ends here.
             Ok::<_, io::Error>((next > start).then(|| (stream::iter(entries.into_iter().map(Ok)), (log, next))))
@@ -308,7 +308,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         Box::pin(steps.try_flatten())
     }
 
-    /// Entries to send to a follower. Old ones are read no faster than [`CatchUp`] allows.
+    /// Entries to send to a follower. Old ones are read in the steps of [`CatchUp`].
     ///
     /// A new leader finds where a follower's log diverges by binary search over the whole log, and openraft attaches
     /// entries to every probe. So the first read at an old log index returns one entry only: nothing is committed
@@ -318,15 +318,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
         let begins_anew = is_old && self.1 != Some(start);
         let end = if begins_anew { start + 1 } else { end };
         let bytes_max = if is_old { self.0.catch_up.step(READ_BYTES_MAX) } else { READ_BYTES_MAX };
-        let (entries, cold) = self.read(start, end, bytes_max).await?;
+        let entries = self.read(start, end, bytes_max).await?;
         self.1 = Some(start + entries.len() as u64);
-        if cold {
-            let bytes = entries.iter().map(bytes_of).sum();
-            match begins_anew {
-                true => self.0.catch_up.owe(bytes),
-                false => self.0.catch_up.spend(bytes).await,
-            }
-        }
         Ok(entries)
     }
 
@@ -338,9 +331,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
         }))
     }
 
-    /// The last log id of each term. openraft 0.10.0-alpha.37 documents the first of each term, but its own
-    /// implementation returns the last, and its callers rely on that. Given the first ones, a leader would attribute
-    /// entries to a later term than their own, and its followers would reject them forever.
+    /// The last log id of each term. Given the first ones, a leader would attribute entries to a later term than their own,
+    /// and its followers would reject them forever.
     async fn get_key_log_ids(&mut self, range: RangeInclusive<LogId>) -> Result<Vec<LogId>, io::Error> {
         let starts = self.0.log.term_starts(range.start().index..=range.end().index);
         let ends = starts.windows(2).filter(|pair| pair[0].0 != pair[1].0).map(|pair| (pair[0].0, pair[1].1 - 1));
@@ -456,14 +448,6 @@ fn unless_told_early(callback: IOFlushed<TypeConfig>) -> Option<IOFlushed<TypeCo
     }
     callback.io_completed(Ok(()));
     None
-}
-
-/// Returns the approximate size of the entry on the wire.
-fn bytes_of(entry: &Entry) -> u64 {
-    match &entry.payload {
-        EntryPayload::Normal(proposal) => proposal.payload.len() as u64 + FRAME_HEADER_SIZE as u64,
-        _ => FRAME_HEADER_SIZE as u64,
-    }
 }
 
 #[cfg(test)]

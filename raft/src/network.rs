@@ -1,11 +1,6 @@
 //! openraft's network traits over a [`PeerTransport`], with pipelined replication.
 
-use std::{
-    io,
-    pin::Pin,
-    sync::{Arc, atomic::AtomicU64},
-    time::Duration,
-};
+use std::{io, pin::Pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{Stream, stream};
@@ -22,6 +17,7 @@ use openraft::{
 use quorate_cluster_config::{GroupKind, NodeId, ReplicaId};
 
 use crate::{
+    catch_up::CatchUp,
     codec::{self, Call},
     transport::{BoxFuture, Lane, PeerTransport, Route},
     types::{TypeConfig, Vote},
@@ -51,6 +47,7 @@ pub(crate) struct NetworkFactory {
     pub(crate) kind: GroupKind,
     pub(crate) replica: ReplicaId,
     pub(crate) is_old: IsOld,
+    pub(crate) catch_up: CatchUp,
 }
 
 impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
@@ -58,32 +55,18 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
 
     async fn new_client(&mut self, target: ReplicaId, node: &NodeId) -> Network {
         let route = Route { kind: self.kind, from: self.replica, to: target, node: *node };
-        Network { transport: self.transport.clone(), route, is_old: self.is_old.clone(), acknowledged: Arc::default() }
+        let Self { transport, is_old, catch_up, .. } = self.clone();
+        Network(LaneSelector { transport, route, is_old, catch_up, acknowledged: Arc::default() })
     }
 }
 
 /// The connection from one replica to another.
-pub(crate) struct Network {
-    transport: Arc<dyn PeerTransport>,
-    route: Route,
-    is_old: IsOld,
-    /// The peer has acknowledged all entries before this log index.
-    acknowledged: Arc<AtomicU64>,
-}
+pub(crate) struct Network(LaneSelector);
 
 impl Network {
-    fn lanes(&self) -> LaneSelector {
-        LaneSelector {
-            transport: self.transport.clone(),
-            route: self.route,
-            is_old: self.is_old.clone(),
-            acknowledged: self.acknowledged.clone(),
-        }
-    }
-
     async fn ask(&self, call: Call) -> Result<VoteResponse<TypeConfig>, Rpc> {
         let answer =
-            self.transport.call(self.route, codec::encode_call(&call), VOTE_TIMEOUT).await.map_err(unreachable)?;
+            self.0.transport.call(self.0.route, codec::encode_call(&call), VOTE_TIMEOUT).await.map_err(unreachable)?;
         codec::decode_vote_response(answer).map_err(unreachable)
     }
 }
@@ -98,7 +81,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         option: RPCOption,
     ) -> Result<AppendResult<TypeConfig>, Rpc> {
         let exchange = async {
-            let reply = Pipeline::open(self.lanes(), Lane::Heartbeat, stream::iter([request])).await?.next().await;
+            let reply = Pipeline::open(self.0.clone(), Lane::Heartbeat, stream::iter([request])).await?.next().await;
             reply.unwrap_or_else(|| Err(unreachable(io::Error::other("the session closed without a response"))))
         };
         tokio::time::timeout(option.hard_ttl(), exchange).await.map_err(unreachable)?
@@ -114,7 +97,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         }
         Box::pin(async move {
             // Boxed, because it is moved twice for each response.
-            let pipeline = Box::new(Pipeline::open(self.lanes(), Lane::Append, input).await?);
+            let pipeline = Box::new(Pipeline::open(self.0.clone(), Lane::Append, input).await?);
             let replies = stream::unfold(Some(pipeline), |pipeline| async move {
                 let mut pipeline = pipeline?;
                 let reply = pipeline.next().await?;
@@ -151,7 +134,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
             StreamingError::Unreachable(Unreachable::new(&io::Error::other(error.to_string())))
         };
         tokio::select! {
-            answer = self.transport.call(self.route, call, SNAPSHOT_TIMEOUT) => {
+            answer = self.0.transport.call(self.0.route, call, SNAPSHOT_TIMEOUT) => {
                 let answer = answer.map_err(|error| failed(&error))?;
                 codec::decode_snapshot_response(answer).map_err(|error| failed(&error))
             }
@@ -165,7 +148,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         _: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, Rpc> {
         let call = codec::encode_call(&Call::Transfer(request));
-        let answer = self.transport.call(self.route, call, TRANSFER_TIMEOUT).await.map_err(unreachable)?;
+        let answer = self.0.transport.call(self.0.route, call, TRANSFER_TIMEOUT).await.map_err(unreachable)?;
         match codec::decode_transfer_response(answer).map_err(unreachable)? {
             Ok(()) => Ok(Ok(())),
             Err(reason) => {

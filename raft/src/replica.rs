@@ -133,6 +133,7 @@ impl RaftReplica {
             kind: record.group.kind(),
             replica,
             is_old: Arc::new(move |index| log.is_old(index)),
+            catch_up: environment.catch_up.clone(),
         };
         let marked = Mutex::new(store.committed());
         let raft = Raft::new(replica, config, network, store.clone(), machine).await.map_err(|error| {

@@ -11,14 +11,14 @@ use crate::{codec, types::Entry};
 const SHORTAGE_PAUSE: Duration = Duration::from_millis(100);
 
 impl LogStore {
-    /// Entries from `start` on, and whether they were read from disk.
-    pub(super) async fn read(&self, start: u64, end: u64, bytes_max: usize) -> io::Result<(Vec<Entry>, bool)> {
+    /// Entries from `start` on.
+    pub(super) async fn read(&self, start: u64, end: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
         let mut tries = 0;
         loop {
-            let (frames, cold) = match self.0.log.plan_read(ReadStart::Index(start), end, bytes_max) {
-                ReadPlan::Ready(frames) => (frames, false),
+            let frames = match self.0.log.plan_read(ReadStart::Index(start), end, bytes_max) {
+                ReadPlan::Ready(frames) => frames,
                 ReadPlan::Cold(read) => match tokio::task::spawn_blocking(move || read.run()).await? {
-                    Ok(frames) => (frames, true),
+                    Ok(frames) => frames,
                     // The file was removed between the plan and the read.
                     Err(error) if error.is_outdated() && tries < OUTDATED_READS_MAX => {
                         tries += 1;
@@ -36,9 +36,7 @@ impl LogStore {
                 let reason = format!("entry {start} was asked for, and the log begins at {}", first.index);
                 return Err(io::Error::other(reason));
             }
-            let entries: io::Result<Vec<Entry>> =
-                frames.into_iter().map(|frame| codec::entry_of(frame).map_err(io::Error::other)).collect();
-            return Ok((entries?, cold));
+            return frames.into_iter().map(|frame| codec::entry_of(frame).map_err(io::Error::other)).collect();
         }
     }
 }

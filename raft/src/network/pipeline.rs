@@ -22,6 +22,7 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use super::IsOld;
 use crate::{
+    catch_up::CatchUp,
     codec,
     timer::tick_before,
     transport::{Lane, PeerTransport, Route, Session},
@@ -49,10 +50,12 @@ pub(super) fn unreachable(error: impl std::error::Error + Send + Sync + 'static)
 }
 
 /// Opens sessions, and selects the lane for each request.
+#[derive(Clone)]
 pub(super) struct LaneSelector {
     pub(super) transport: Arc<dyn PeerTransport>,
     pub(super) route: Route,
     pub(super) is_old: IsOld,
+    pub(super) catch_up: CatchUp,
     /// The peer has acknowledged all entries before this log index.
     pub(super) acknowledged: Arc<AtomicU64>,
 }
@@ -292,6 +295,14 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
     /// responses stops accepting requests.
     async fn send(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> Result<(), Rpc> {
         let (parts, bytes) = codec::encode_append(request);
+        // The wait for the rate limit must not be part of the log read: openraft holds back a purge, and all commands behind it,
+        // until the reads of a closed session have ended. Probes do not wait, because commits may depend on them.
+        match request.entries.len() {
+            _ if self.lane != Lane::Bulk || self.in_memory > 0 => {}
+            0 => {}
+            1 if self.sent.is_none() => self.way.catch_up.owe(bytes as u64),
+            _ => self.way.catch_up.spend(bytes as u64).await,
+        }
         let previous = request.prev_log_id;
         let last = request.entries.last().map(|entry| entry.log_id).or(previous);
         self.sent = Some(last);

@@ -58,7 +58,17 @@ fn network(room: usize) -> (Network, mpsc::Receiver<Vec<Bytes>>, runtime::mpsc::
     let (answer, answers) = queue(1);
     let route = Route { kind: GroupKind::Partition, from: ReplicaId(1), to: ReplicaId(2), node: NodeId(2) };
     let transport = Arc::new(Peer(Mutex::new([(requests, answers)].into()), Arc::default()));
-    (Network { transport, route, is_old: Arc::new(|_| false), acknowledged: Arc::default() }, arriving, answer)
+    (
+        Network(LaneSelector {
+            transport,
+            route,
+            is_old: Arc::new(|_| false),
+            catch_up: CatchUp::new(0),
+            acknowledged: Arc::default(),
+        }),
+        arriving,
+        answer,
+    )
 }
 
 fn option() -> RPCOption {
@@ -201,8 +211,13 @@ async fn old_entries_take_their_own_lane_once_all_before_is_answered() {
     let transport = Arc::new(Peer(Mutex::new(ends.into()), lanes.clone()));
     let route = Route { kind: GroupKind::Partition, from: ReplicaId(1), to: ReplicaId(2), node: NodeId(2) };
     // The entries from 3 to 9 are old.
-    let mut network =
-        Network { transport, route, is_old: Arc::new(|index| (3..10).contains(&index)), acknowledged: Arc::default() };
+    let mut network = Network(LaneSelector {
+        transport,
+        route,
+        is_old: Arc::new(|index| (3..10).contains(&index)),
+        catch_up: CatchUp::new(0),
+        acknowledged: Arc::default(),
+    });
     let input = stream::iter((1..=40).map(request)).chain(stream::pending());
     let mut replies = network.stream_append(input, option()).await.unwrap();
     assert!(replies.next().now_or_never().is_none());
@@ -228,4 +243,13 @@ async fn old_entries_take_their_own_lane_once_all_before_is_answered() {
     assert!(replies.next().now_or_never().is_none());
     assert_eq!(*lanes.lock().unwrap(), [Lane::Append, Lane::Bulk, Lane::Append]);
     assert!(on_append_again.try_recv().is_ok());
+}
+
+#[tokio::test]
+async fn old_entries_wait_for_the_rate_limit_but_a_probe_does_not() {
+    let (Network(way), arriving, _answer) = network(8);
+    let way = LaneSelector { is_old: Arc::new(|_| true), catch_up: CatchUp::new(1), ..way };
+    let mut pipeline = Pipeline::open(way, Lane::Bulk, stream::iter((1..=3).map(request))).await.unwrap();
+    assert!(pipeline.next().now_or_never().is_none());
+    assert_eq!(arriving.len(), 1);
 }
