@@ -93,6 +93,11 @@ fn other_entry(committed: LogId) -> String {
     format!("the entry at {committed} was committed, but the log contains a different entry there")
 }
 
+/// The error for the state of another build. A contradiction would count as damage, for which the cluster replaces a replica.
+fn unsupported(path: std::path::PathBuf, reason: String) -> OpenError {
+    OpenError::Io { path, source: io::Error::new(io::ErrorKind::Unsupported, reason) }
+}
+
 impl LogRecovery<'_> {
     fn check_new(&self) -> Result<(), String> {
         if self.new { Err(FROM_ANOTHER_LIFE.to_owned()) } else { Ok(()) }
@@ -189,10 +194,7 @@ fn open(
     let directory = environment.replica_directory(record.log);
     let opened = Log::open(&environment.engine, environment.vfs.clone(), &directory, &options, &mut recovery);
     let opened = opened.map_err(|error| match error {
-        // A contradiction counts as damage, for which the cluster would replace an intact replica.
-        OpenError::Contradiction { path, reason } if recovery.is_unsupported => {
-            OpenError::Io { path, source: io::Error::new(io::ErrorKind::Unsupported, reason) }
-        }
+        OpenError::Contradiction { path, reason } if recovery.is_unsupported => unsupported(path, reason),
         other => other,
     })?;
     let LogRecovery { memberships, .. } = recovery;
@@ -231,7 +233,10 @@ fn open(
     );
     let snapshots = match Snapshots::open(&log, committed, may_start_at) {
         Ok(snapshots) => snapshots,
-        Err(reason) => return inconsistent(reason),
+        Err(reason) => match log.last_checkpoint(start.index).map(|(_, state)| Checkpoint::decode(state)) {
+            Some(Err(error)) if error.is_unsupported() => return Err(unsupported(directory, error.to_string()).into()),
+            _ => return inconsistent(reason),
+        },
     };
     Ok(OpenedLog { log, committed, scanned_from, memberships, snapshots })
 }

@@ -98,9 +98,13 @@ impl KeyIndex {
         // After a crash, the inputs of a merge may exist beside its result.
         files.sort_by_key(|file| file.offsets.as_ref().map(|offsets| (offsets.start, Reverse(offsets.end))));
         for file in files {
-            let next = file.offsets.filter(|offsets| !is_rebuilt && offsets.start == state.end && !offsets.is_empty());
-            match next.map(|offsets| IndexFile::open(&shared, replica, offsets)) {
-                Some(Ok((of, index_file))) if of.partitions == partitions && *owner.get_or_insert(of) == of => {
+            let continues = |offsets: &Range<u64>| offsets.start == state.end && !offsets.is_empty();
+            let is_next = !is_rebuilt && file.offsets.as_ref().is_some_and(continues);
+            // The others are opened too, so that no file of a newer format is deleted.
+            match file.offsets.map(|offsets| IndexFile::open(&shared, replica, offsets)) {
+                Some(Ok((of, index_file)))
+                    if is_next && of.partitions == partitions && *owner.get_or_insert(of) == of =>
+                {
                     state.end = index_file.offsets.end;
                     state.index_files.push(index_file);
                     continue;

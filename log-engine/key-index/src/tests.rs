@@ -150,7 +150,9 @@ fn a_newer_file_is_an_error_and_is_kept() {
     header[4] = 2;
     *checksum = index.owner.checksum(&(0..100), 0, header);
     fs::write(&path, &bytes).unwrap();
-    let error = KeyIndex::open(index.shared.clone(), ReplicaId(1), 1, false).unwrap_err().to_string();
-    assert!(error.contains("1-0-100.keys: format 2 is not supported"), "{error}");
+    for is_rebuilt in [false, true] {
+        let error = KeyIndex::open(index.shared.clone(), ReplicaId(1), 1, is_rebuilt).unwrap_err().to_string();
+        assert!(error.contains("1-0-100.keys: format 2 is not supported"), "{error}");
+    }
     assert_eq!(fs::read(&path).unwrap(), bytes);
 }

@@ -106,11 +106,3 @@ pub(crate) fn is_log_file(name: &str) -> bool {
     let finished = name.strip_suffix(UNFINISHED_SUFFIX).unwrap_or(name);
     finished == INCOMPLETE || FileKind::of(finished).is_some()
 }
-
-/// Returns the format of an index or checkpoint file that another build has written. The checksum distinguishes such a
-/// file from one whose version is damaged.
-pub(crate) fn foreign_format(file: &[u8]) -> Option<u8> {
-    let (content, checksum) = file.split_last_chunk()?;
-    let format = content.get(4).copied().filter(|format| *format != FORMAT)?;
-    (quorate_record::crc32c(content) == u32::from_le_bytes(*checksum)).then_some(format)
-}

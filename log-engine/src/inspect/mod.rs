@@ -30,9 +30,9 @@ use segment::Inspector;
 use totals::Totals;
 
 use crate::{
-    Vfs,
+    OpenError, Vfs,
     format::FileKind,
-    recover::{DryRun, Listing, dry_run, nonzero_end},
+    recover::{DryRun, Listing, check_format, dry_run, nonzero_end},
 };
 
 /// The number of reads before an invalid end is reported, and the pause between them: a node may be writing there.
@@ -46,8 +46,8 @@ const BETWEEN_LOOKS: Duration = Duration::from_millis(50);
 /// [`Inspection::in_motion`] set.
 ///
 /// # Errors
-/// If the directory cannot be listed, if a segment file cannot be opened, or if `visit` returns an error. Any other
-/// problem is in the report.
+/// If the directory cannot be listed, if a segment file cannot be opened, if an index or a checkpoint has the format of
+/// another build, or if `visit` returns an error. Any other problem is in the report.
 pub fn inspect(
     vfs: &dyn Vfs,
     directory: &Path,
@@ -70,6 +70,10 @@ pub fn inspect(
             (None, Some(head)) => inspector.off_chain(*number, head, chain.newest_number())?,
             (None, None) => None,
         });
+    }
+    let unsupported = |error: OpenError| io::Error::new(io::ErrorKind::Unsupported, error);
+    for damage in totals.damage.iter().filter(|damage| damage.path.extension().is_some_and(|kind| kind != "log")) {
+        check_format(vfs, damage.path.clone()).map_err(unsupported)?;
     }
     let prediction = dry_run(vfs, directory, &totals.open_options(&chain));
     // Make no prediction for a log in use, because its end keeps changing.

@@ -13,7 +13,8 @@ use super::Walk;
 use crate::{
     IndexFile, IndexPoint, LogStart, ReadError, SEGMENT_HEADER_SIZE, SegmentExtent, SegmentHeader, Shortage,
     SparseIndex, VfsFile,
-    format::{FileKind, foreign_format},
+    format::FileKind,
+    recover::check_format,
     segment_file::SegmentFile,
     shared::Shared,
     vfs::read_exact_at,
@@ -188,8 +189,7 @@ impl OpenSegment {
 
 /// Returns true if another build has written the index file, which must then stay unchanged.
 fn has_foreign_index(log: &Shared, file: &SegmentFile) -> bool {
-    let bytes = read_small_file(&*log.vfs, &FileKind::Index.path(&log.directory, file.number), IndexFile::SIZE_MAX);
-    bytes.ok().flatten().is_some_and(|bytes| foreign_format(&bytes).is_some())
+    check_format(&*log.vfs, FileKind::Index.path(&log.directory, file.number)).is_err()
 }
 
 /// The index from its file; `None` if the file is missing or damaged.

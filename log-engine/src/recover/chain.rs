@@ -9,8 +9,8 @@ use std::{
 
 use super::{open::at, rewrite_tail::nonzero_end};
 use crate::{
-    Checkpoint, LogOptions, OpenError, SEGMENT_HEADER_SIZE, SegmentHeader, SegmentHeaderError, Vfs, VfsFile,
-    format::{FORMAT, FileKind, UNFINISHED_SUFFIX, foreign_format, is_log_file},
+    Checkpoint, IndexFile, LogOptions, OpenError, SEGMENT_HEADER_SIZE, SegmentHeader, SegmentHeaderError, Vfs, VfsFile,
+    format::{FORMAT, FileKind, UNFINISHED_SUFFIX, is_log_file},
     vfs::read_exact_at,
     write::read_small_file,
 };
@@ -88,6 +88,10 @@ impl Segments {
         let Some(newest) = newest(vfs, directory, options, listing)? else {
             return Ok(Self::default());
         };
+        // The scan may not reach the checkpoint at the start of a trimmed log, but the caller needs it.
+        if let Some(first) = listing.checkpoints.first().filter(|_| newest.header.start.index > 0) {
+            check_format(vfs, FileKind::Checkpoint.path(directory, *first))?;
+        }
         // Trimmed entries are settled, even if the caller does not report them as such.
         let settled_end = options.settled_through.map_or(0, |through| through + 1).max(newest.header.start.index);
         let mut scanned = vec![newest];
@@ -232,10 +236,7 @@ fn load_checkpoint(
         Ok(checkpoint) => Ok(checkpoint),
         Err(reason) => {
             let path = FileKind::Checkpoint.path(directory, number);
-            let bytes = read_small_file(vfs, &path, Checkpoint::SIZE_MAX).ok().flatten();
-            if let Some(found) = bytes.and_then(|bytes| foreign_format(&bytes)) {
-                return Err(OpenError::Format { path, found, supported: FORMAT });
-            }
+            check_format(vfs, path.clone())?;
             tracing::warn!(path = %path.display(), reason, "ignoring an unusable checkpoint");
             Ok(None)
         }
@@ -258,4 +259,16 @@ pub(crate) fn read_checkpoint(
         return Err("it belongs to another segment".to_owned());
     }
     Ok(Some(checkpoint))
+}
+
+/// Fails if an index or checkpoint file has the format of another build. The checksum distinguishes such a file from one whose
+/// version is damaged.
+pub(crate) fn check_format(vfs: &dyn Vfs, path: PathBuf) -> Result<(), OpenError> {
+    let foreign_format = || {
+        let file = read_small_file(vfs, &path, Checkpoint::SIZE_MAX.max(IndexFile::SIZE_MAX)).ok()??;
+        let (content, checksum) = file.split_last_chunk()?;
+        let format = content.get(4).copied().filter(|format| *format != FORMAT)?;
+        (quorate_record::crc32c(content) == u32::from_le_bytes(*checksum)).then_some(format)
+    };
+    foreign_format().map_or(Ok(()), |found| Err(OpenError::Format { path, found, supported: FORMAT }))
 }

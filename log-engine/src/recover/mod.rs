@@ -11,7 +11,7 @@ mod open;
 mod rewrite_tail;
 mod scan;
 
-pub(crate) use chain::{Listing, decode_header, read_checkpoint};
+pub(crate) use chain::{Listing, check_format, decode_header, read_checkpoint};
 pub(crate) use dry_run::{DryRun, dry_run};
 pub use open::Opened;
 pub(crate) use open::open;

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use quorate_faulty_vfs::Disk;
 use quorate_log_engine::{
-    Checkpoint, CheckpointError, FRAME_HEADER_SIZE, Frame, FrameError, FrameHeader, IndexFile, IndexFileError, Log,
-    OpenError, Opened, SEGMENT_HEADER_SIZE, SegmentHeader, SegmentHeaderError,
+    Checkpoint, CheckpointError, FRAME_HEADER_SIZE, Frame, FrameError, FrameHeader, IndexFile, IndexFileError,
+    InspectOptions, Log, OpenError, Opened, SEGMENT_HEADER_SIZE, SegmentHeader, SegmentHeaderError, inspect,
 };
 
 use crate::fixture::{self, Entries, engine, options};
@@ -135,4 +135,13 @@ fn a_newer_index_is_neither_used_nor_overwritten() {
     let (before, read) = (disk.contents(), |disk: &Disk| fixture::opened(disk.vfs(), Path::new("/log")));
     assert_eq!(read(&disk), read(&intact));
     assert!(disk.contents() == before);
+}
+
+#[test]
+fn an_inspection_does_not_report_a_newer_file_as_damage() {
+    for suffix in [".index", ".checkpoint"] {
+        let vfs = changed(suffix, make_newer).vfs();
+        let error = inspect(&*vfs, Path::new("/log"), InspectOptions::default(), &mut |_| Ok(())).unwrap_err();
+        assert!(error.to_string().contains(&format!("{suffix}: disk format 2 is not supported")), "{error}");
+    }
 }

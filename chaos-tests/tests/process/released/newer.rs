@@ -119,6 +119,21 @@ async fn a_replica_with_a_newer_state_in_its_checkpoint_is_not_started() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_newer_checkpoint_at_the_start_of_a_trimmed_log_is_not_damage() {
+    let _alone = alone().await;
+    for (is_state, expected) in [(false, "disk format 99 is not"), (true, "checkpoint version 99 is not")] {
+        let (_files, mut node) = files_of(RELEASE).await;
+        change(&node.data_dir, "replica-23/00000000000000000003.checkpoint", |bytes| {
+            let state_bytes = u32::from_le_bytes(bytes[28..32].try_into().unwrap()) as usize;
+            set_version(bytes, if is_state { bytes.len() - 4 - state_bytes } else { 4 });
+        });
+        node.start();
+        until(expected, CONNECT_MAX, async || node.log().contains(expected).then_some(()).ok_or(node.log_tail())).await;
+        node.stop().await;
+    }
+}
+
 #[track_caller]
 fn assert_says_newer(message: &str) {
     assert!(message.contains("written by a newer build") && !message.contains("damaged"), "{message}");

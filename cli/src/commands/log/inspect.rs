@@ -69,6 +69,7 @@ pub(super) fn run(context: &Context, args: &InspectArgs) -> Result<(), Failure> 
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
             return Err(no_log(&args.dir));
         }
+        Err(error) if error.kind() == io::ErrorKind::Unsupported => return Err(Failure::message(error.to_string())),
         Err(error) => {
             return Err(Failure::message(format!(
                 "cannot read the log in {}, {error}, check the permissions and the disk",
