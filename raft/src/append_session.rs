@@ -37,9 +37,9 @@ impl RaftReplica {
         let (replica, space, store) = (self.id(), self.space().clone(), self.store().clone());
         let claims = Arc::new(Mutex::new(VecDeque::new()));
         let unanswered = claims.clone();
-        let requests = stream::unfold(receiver, move |mut receiver| {
-            let (unanswered, space, store) = (unanswered.clone(), space.clone(), store.clone());
+        let requests = stream::unfold((receiver, unanswered, space, store), move |mut session| {
             async move {
+                let (receiver, unanswered, space, store) = &mut session;
                 let (request, claim) = receiver.next().await?;
                 let request = match codec::decode_append(request, PAYLOAD_BYTES_MAX) {
                     Ok(request) => request,
@@ -61,7 +61,7 @@ impl RaftReplica {
                 }
                 space.take(bytes);
                 unanswered.lock().push_back(claim);
-                Some((request, receiver))
+                Some((request, session))
             }
         });
         let raft = self.raft().clone();

@@ -21,7 +21,7 @@ use openraft::{
 };
 use parking_lot::Mutex;
 use quorate_cluster_config::ReplicaId;
-use quorate_log_engine::{Frame, Log, LogFailure, LogStart, ReadPlan, ReadStart, SegmentInfo};
+use quorate_log_engine::{Frame, Log, LogFailure, LogStart, SegmentInfo};
 use tokio::sync::{oneshot, watch};
 
 use crate::{
@@ -170,7 +170,7 @@ impl LogStore {
 
     /// Returns true if the entry at this log index is old: no longer in memory.
     pub(crate) fn is_old(&self, index: u64) -> bool {
-        matches!(self.0.log.plan_read(ReadStart::Index(index), index + 1, 0), ReadPlan::Cold(_))
+        self.0.log.is_cold(index)
     }
 
     /// Drops the whole log and restarts it after `last`, with the state of a snapshot. The receiver resolves when that
@@ -331,8 +331,9 @@ impl RaftLogReader<TypeConfig> for LogStore {
         }))
     }
 
-    /// The last log id of each term. Given the first ones, a leader would attribute entries to a later term than their own,
-    /// and its followers would reject them forever.
+    /// The last log id of each term. openraft documents the first of each term, but its own implementation returns the last,
+    /// and its callers rely on that. Given the first ones, a leader would attribute entries to a later term than their own, and
+    /// its followers would reject them forever.
     async fn get_key_log_ids(&mut self, range: RangeInclusive<LogId>) -> Result<Vec<LogId>, io::Error> {
         let starts = self.0.log.term_starts(range.start().index..=range.end().index);
         let ends = starts.windows(2).filter(|pair| pair[0].0 != pair[1].0).map(|pair| (pair[0].0, pair[1].1 - 1));

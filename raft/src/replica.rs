@@ -453,16 +453,15 @@ impl RaftReplica {
 
 /// Records each change of a replica's vote, role, leader or members, until it stops.
 async fn note_changes(mut server: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>, notes: Notes) {
-    let mut noted = None;
-    while server.changed().await.is_ok() {
-        let now = server.borrow_watched();
-        // These metrics also have the time of the leader's last request, which changes with every append.
+    // These metrics also have the time of the leader's last request. It would wake this task and one of openraft's for each append.
+    let mut last = None;
+    server.wake_only_if(move |now| {
         let members = [&now.membership_config, &now.committed_membership_config].map(|members| *members.log_id());
         let role = (now.vote, now.state, now.current_leader, members);
-        drop(now);
-        if noted.replace(role) != Some(role) {
-            notes.note(Change::Role);
-        }
+        last.replace(role) != Some(role)
+    });
+    while server.changed().await.is_ok() {
+        notes.note(Change::Role);
     }
     notes.note(Change::Role);
 }

@@ -60,6 +60,13 @@ impl Log {
         }
     }
 
+    /// Returns true if a read from this log index needs the disk. This is cheaper than planning the read.
+    #[must_use]
+    pub fn is_cold(&self, index: u64) -> bool {
+        let state = self.shared.lock();
+        (state.start.index..state.next_index).contains(&index) && state.tail.get(index).is_none()
+    }
+
     fn cold_read(&self, state: &State, start: ReadStart, end_index: u64, bytes_max: usize) -> ColdRead {
         let first_index = state.start.index;
         let begins_before = |segment: &Segment| {

@@ -3,7 +3,7 @@
 use std::{
     mem,
     pin::Pin,
-    sync::Arc,
+    sync::{Arc, OnceLock},
     task::{Context, Poll, Waker, ready},
 };
 
@@ -22,7 +22,11 @@ pub(crate) struct Watches;
 struct Watched<T> {
     value: RwLock<T>,
     state: Mutex<State>,
+    /// See [`Receiver::wake_only_if`].
+    filter: OnceLock<Mutex<Filter<T>>>,
 }
+
+type Filter<T> = Box<dyn FnMut(&T) -> bool + Send>;
 
 /// In most groups two replicas follow, and the leader has a task for each of them.
 type Waiting = SmallVec<[(u64, Waker); 2]>;
@@ -72,6 +76,14 @@ pub(crate) struct Receiver<T> {
     seen: u64,
 }
 
+impl<T> Receiver<T> {
+    /// Makes all receivers of this channel ignore the changes that `filter` rejects. They still read the newest value. Only the
+    /// first call has an effect.
+    pub(crate) fn wake_only_if(&self, filter: impl FnMut(&T) -> bool + Send + 'static) {
+        self.watched.filter.get_or_init(|| Mutex::new(Box::new(filter)));
+    }
+}
+
 impl Watch for Watches {
     type Sender<T: OptionalSend + OptionalSync> = Sender<T>;
     type Receiver<T: OptionalSend + OptionalSync> = Receiver<T>;
@@ -79,7 +91,8 @@ impl Watch for Watches {
 
     fn channel<T: OptionalSend + OptionalSync>(value: T) -> (Sender<T>, Receiver<T>) {
         let state = State { senders: 1, receivers: 1, ..State::default() };
-        let watched = Arc::new(Watched { value: RwLock::new(value), state: Mutex::new(state) });
+        let watched =
+            Arc::new(Watched { value: RwLock::new(value), state: Mutex::new(state), filter: OnceLock::new() });
         (Sender(watched.clone()), Receiver { watched, seen: 0 })
     }
 }
@@ -102,8 +115,14 @@ impl<T: OptionalSend + OptionalSync> WatchSender<Watches, T> for Sender<T> {
         if !modify(&mut value) {
             return false;
         }
+        if self.0.filter.get().is_some_and(|filter| !filter.lock()(&value)) {
+            return true;
+        }
         let mut state = self.0.state.lock();
         state.version += 1;
+        if state.waiting.is_empty() {
+            return true;
+        }
         let waiting = mem::take(&mut state.waiting);
         drop(state);
         drop(value);
@@ -140,8 +159,8 @@ impl<T> Drop for Sender<T> {
 }
 
 impl<T: OptionalSend + OptionalSync> WatchReceiver<Watches, T> for Receiver<T> {
-    async fn changed(&mut self) -> Result<(), RecvError> {
-        Change { watched: &self.watched, seen: &mut self.seen, ticket: None }.await
+    fn changed(&mut self) -> impl Future<Output = Result<(), RecvError>> + Send {
+        Change { watched: &self.watched, seen: &mut self.seen, ticket: None }
     }
 
     fn borrow_watched(&self) -> RwLockReadGuard<'_, T> {
