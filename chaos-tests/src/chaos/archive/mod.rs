@@ -44,6 +44,7 @@ use store::{CORRUPT, FAULT, FAULTS};
 
 const STREAM: u64 = u64::MAX - 26;
 const SECOND: Duration = Duration::from_secs(1);
+const LONG_KEEP: Duration = Duration::from_secs(3_600);
 const WITHIN: Duration = Duration::from_secs(60);
 /// The number under which the slow links of a drill are installed.
 const SLOW_LINKS: u64 = u64::MAX - 1;
@@ -118,7 +119,7 @@ impl<'a> Backup<'a> {
         }
         let (client, mut random) =
             (connect(&cluster.servers(), 5 * SECOND).await?, SplitMix64::stream(options.seed, STREAM));
-        let keep = if random.chance(1, 2) { 10 * SECOND } else { 3_600 * SECOND };
+        let keep = if random.chance(1, 2) { 10 * SECOND } else { LONG_KEEP };
         client.archive(ArchiveRequest::Enable { interval: SECOND, keep }).await.map_err(text)?;
         for name in [PLAIN, TIERED, MIRROR] {
             let config = TopicConfig {
@@ -192,7 +193,8 @@ impl<'a> Backup<'a> {
         let (archive, repaired) = (self.archive().await?, self.clients.point(WITHIN).await?);
         let aimed = match self.random.below(3) {
             0 => self.point_with_a_slow_node(cluster).await?,
-            1 => self.point_before_a_power_cut(cluster, &archive).await?,
+            // With the short keep time, this point would expire before it is restored.
+            _ if self.keep == LONG_KEEP => self.point_before_a_power_cut(cluster, &archive).await?,
             _ => None,
         };
         // It also aborts the transaction that a stopped client has left open.
@@ -284,7 +286,13 @@ impl<'a> Backup<'a> {
         for at in [leader, follower] {
             cluster.nodes[at].hold_sync(true);
         }
-        drop(tokio::time::timeout(5 * SECOND, self.clients.append_and_commit()).await);
+        let plain = topic(PLAIN)?;
+        // A power cut may keep the first record, which is written but not synced. The second one waits behind it in memory, for as
+        // long as a round may take without these disks. With a key, an append needs no producer ID from the metadata group.
+        for (key, wait) in [("written", SECOND / 5), ("unwritten", 12 * SECOND)] {
+            let append = self.clients.client.append(&plain).idempotency_key(key);
+            drop(tokio::time::timeout(wait, append.records([self.clients.record(key)])).await);
+        }
         for at in [leader, follower, last] {
             cluster.nodes[at].kill_9();
             cluster.nodes[at].hold_sync(false);
@@ -293,7 +301,7 @@ impl<'a> Backup<'a> {
         for at in [leader, follower] {
             cluster.nodes[at].start();
         }
-        drop(tokio::time::timeout(3 * SECOND, self.clients.append_and_commit()).await);
+        drop(tokio::time::timeout(10 * SECOND, self.clients.append_and_commit()).await);
         cluster.nodes[last].start();
         Ok(Some(archive.hash_of(newest).await.map_err(text)?.to_string()))
     }
