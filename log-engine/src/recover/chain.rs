@@ -89,7 +89,7 @@ impl Segments {
             return Ok(Self::default());
         };
         // The scan may not reach the checkpoint at the start of a trimmed log, but the caller needs it.
-        if let Some(first) = listing.checkpoints.first().filter(|_| newest.header.start.index > 0) {
+        if let Some(first) = listing.checkpoints.first().filter(|first| listing.segments.first() == Some(first)) {
             check_format(vfs, FileKind::Checkpoint.path(directory, *first))?;
         }
         // Trimmed entries are settled, even if the caller does not report them as such.
