@@ -79,9 +79,9 @@ impl Shared {
     /// Publishes how far the log is durable. It is read under the watch's lock: otherwise a sync that races with a
     /// truncation could publish the older value last.
     fn send_durable_end(&self) {
-        modify_quietly(&self.durable_end, |end| *end = durable_end(&self.log));
-        if let Some(partition) = &self.partition {
-            partition.note_change();
+        match &self.partition {
+            Some(partition) => partition.note_change(),
+            None => modify_quietly(&self.durable_end, |end| *end = durable_end(&self.log)),
         }
     }
 
@@ -137,6 +137,7 @@ impl LogStore {
         *self.0.committed.lock()
     }
 
+    /// Follows the durable end of the metadata log. The log of a partition does not publish its own.
     pub(crate) fn durable_end(&self) -> watch::Receiver<DurableEnd> {
         self.0.durable_end.subscribe()
     }
