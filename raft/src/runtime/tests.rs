@@ -140,7 +140,7 @@ fn the_waker_of_the_last_poll_counts() {
 }
 
 #[test]
-fn a_dropped_wait_for_a_change_is_not_woken() {
+fn a_dropped_receiver_is_not_woken() {
     let (alarm, waker) = alarm();
     let (sender, mut receiver) = Watches::channel(1);
     let mut other = receiver.clone();
@@ -150,6 +150,9 @@ fn a_dropped_wait_for_a_change_is_not_woken() {
         assert!(poll(change.as_mut(), &waker).is_pending());
         assert!(poll(stays.as_mut(), Waker::noop()).is_pending());
     }
+    assert!(poll(pin!(receiver.changed()), &waker).is_pending());
+    assert_eq!(Arc::strong_count(&alarm), 4, "a receiver has one place among the waiters");
+    drop(receiver);
     assert_eq!(Arc::strong_count(&alarm), 2, "the waker was kept");
     assert!(sender.send(2).is_ok());
     assert_eq!(alarm.rang(), 0);
