@@ -5,7 +5,8 @@
 //! the requesting node, or of both. A joint membership left by a failed leader is completed first.
 //!
 //! *Safety.* Changes use Raft's joint consensus (Ongaro, "Consensus: Bridging Theory and Practice", 2014, chapter 4),
-//! as implemented by openraft. A change is proposed on the condition that the membership is still the one it was
+//! as implemented by openraft. It needs only one entry if all old and new majorities overlap, and waits until the leader has committed
+//! an entry of its own term. A change is proposed on the condition that the membership is still the one it was
 //! derived from and that this replica is still the leader. Replica ids are never reused, so a removed replica is never
 //! mistaken for a member.
 

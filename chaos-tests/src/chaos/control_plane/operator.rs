@@ -30,7 +30,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// minutes after a second failure.
 pub(super) const TASKS_MAX: Duration = Duration::from_secs(240);
 /// The fault number of the link delays. It differs from those of the plan and of the permanent latency.
-const DELAYS: u64 = u64::MAX - 1;
+pub(super) const DELAYS: u64 = u64::MAX - 1;
 /// The topic of the procedures, which is not part of the history.
 const TOPIC: &str = "operator/check";
 
