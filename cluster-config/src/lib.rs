@@ -55,9 +55,9 @@ pub use load::{
 };
 pub use name::{GROUP_NAME_BYTES_MAX, Name, NameError};
 pub use node::{
-    ArchiveConfig, CLIENT_PORT_DEFAULT, CompactionConfig, HTTP_PORT_DEFAULT, HttpConfig, KafkaConfig, LimitsConfig,
-    ListenerConfig, ListenersError, LogConfig, NodeConfig, NodeConfigError, PEER_PORT_DEFAULT, RaftConfig,
-    RetentionConfig, TlsConfig,
+    ArchiveConfig, CLIENT_PORT_DEFAULT, CompactionConfig, ExtendedConfig, HTTP_PORT_DEFAULT, HealingConfig, HttpConfig,
+    KafkaConfig, LimitsConfig, ListenerConfig, ListenersError, LogConfig, NodeConfig, NodeConfigError,
+    PEER_PORT_DEFAULT, RaftConfig, RetentionConfig, TlsConfig,
 };
 pub use node_key::NodeKey;
 pub use topic::TopicConfig;

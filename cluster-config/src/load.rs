@@ -13,7 +13,7 @@ mod origin;
 mod service_links;
 mod sources;
 
-use crate::NodeConfig;
+use crate::{ExtendedConfig, NodeConfig};
 use layers::Layers;
 
 pub use error::ConfigError;
@@ -26,7 +26,7 @@ pub use sources::{FOREIGN_VARIABLES, Sources};
 pub struct Loaded {
     /// The settings.
     pub config: NodeConfig,
-    /// Every setting once, in the order of the fields of [`NodeConfig`].
+    /// Every setting once, in the order of the fields of [`NodeConfig`] and [`ExtendedConfig`].
     pub settings: Vec<Setting>,
 }
 
@@ -51,6 +51,15 @@ impl NodeConfig {
     ///
     /// The first problem, as a [`ConfigError`] that names the setting, its origin and what to do.
     pub fn load(sources: &Sources) -> Result<Loaded, ConfigError> {
+        Self::load_extended(sources).map(|(loaded, _)| loaded)
+    }
+
+    /// Like [`load`](Self::load), but also returns the settings that [`NodeConfig`] has no field for.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`load`](Self::load).
+    pub fn load_extended(sources: &Sources) -> Result<(Loaded, ExtendedConfig), ConfigError> {
         let mut layers = Layers::new();
         if let Some(path) = &sources.file {
             layers.add_file(path)?;

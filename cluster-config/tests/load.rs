@@ -140,7 +140,9 @@ standby = false
         hosts = ['log.example.com']
         cors_origins = ['https://shop.example', 'http://localhost:8080']
     ";
-    let loaded = load_file("every_setting", text).unwrap();
+    let loaded =
+        load_file("every_setting", &format!("required_mount = '/data'\nhealing.rebuild_after = 'off'\n{text}"))
+            .unwrap();
     assert_eq!(loaded.config, toml::from_str(text).unwrap());
     let found: Vec<_> = loaded.settings.iter().map(|setting| (setting.key, setting.value.as_str())).collect();
     let expected = [
@@ -203,6 +205,8 @@ standby = false
         ("tls.client_ca", "/etc/clients.pem"),
         ("http.hosts", "log.example.com"),
         ("http.cors_origins", "https://shop.example,http://localhost:8080"),
+        ("healing.rebuild_after", "off"),
+        ("required_mount", "/data"),
     ];
     assert_eq!(found, expected);
     // It excludes archive.restore_to.
@@ -447,4 +451,22 @@ fn a_variable_that_is_not_utf8_is_named() {
     let value = OsString::from_vec(vec![0xff]);
     let sources = Sources { variables: vec![("QUORATE_LISTEN".into(), value)], ..Sources::default() };
     assert!(message(NodeConfig::load(&sources)).starts_with("environment variable QUORATE_LISTEN is not valid UTF-8"));
+}
+
+#[test]
+fn rebuilds_have_a_delay_or_are_off() {
+    let after = |text: &str| {
+        let file = Some(file("healing", &format!("data_dir = '/data'\n[healing]\n{text}")));
+        let loaded = NodeConfig::load_extended(&Sources { file, ..Sources::default() });
+        loaded
+            .map(|(_, extended)| extended.healing.rebuild_after.map(|time| time.as_secs()))
+            .map_err(|error| error.to_string())
+    };
+    assert_eq!(
+        ["", "rebuild_after = '1h'", "rebuild_after = 'off'"].map(after),
+        [Ok(Some(900)), Ok(Some(3_600)), Ok(None)]
+    );
+    for wrong in ["'9s'", "'soon'", "60"] {
+        assert!(after(&format!("rebuild_after = {wrong}")).unwrap_err().contains("healing.rebuild_after"), "{wrong}");
+    }
 }

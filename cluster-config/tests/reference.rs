@@ -11,8 +11,9 @@ use quorate_cluster_config::{
 };
 
 /// The files that declare settings, and the prefix of their keys.
-const DECLARED: [(&str, &str); 10] = [
+const DECLARED: [(&str, &str); 12] = [
     ("", "src/node.rs"),
+    ("", "src/node/extended.rs"),
     ("raft.", "src/node/raft.rs"),
     ("log.", "src/node/log.rs"),
     ("limits.", "src/node/limits.rs"),
@@ -22,6 +23,7 @@ const DECLARED: [(&str, &str); 10] = [
     ("kafka.", "src/node/kafka.rs"),
     ("tls.", "src/node/tls.rs"),
     ("http.", "src/node/http.rs"),
+    ("healing.", "src/node/extended.rs"),
 ];
 
 /// The documentation of the public fields of a file.

@@ -8,7 +8,7 @@ use figment::Figment;
 use figment::providers::Serialized;
 
 use super::{ConfigError, Loaded, Origin, Setting, file, flag_name, is_service_link, variable_name};
-use crate::{FOREIGN_VARIABLES, NodeConfig, NodeConfigError, visible};
+use crate::{ExtendedConfig, FOREIGN_VARIABLES, NodeConfig, NodeConfigError, visible};
 
 /// The merged values of the sources added so far.
 ///
@@ -22,7 +22,8 @@ pub(super) struct Layers {
 impl Layers {
     /// Begins without any source: only defaults apply.
     pub(super) fn new() -> Self {
-        let keys = NodeConfig::new("").settings().into_iter().map(|(key, _)| key).collect();
+        let settings = NodeConfig::new("").settings().into_iter().chain(ExtendedConfig::default().settings());
+        let keys = settings.map(|(key, _)| key).collect();
         Self { values: Figment::new(), origins: BTreeMap::new(), keys }
     }
 
@@ -68,17 +69,22 @@ impl Layers {
     }
 
     /// Validates the settings and returns them with their origins.
-    pub(super) fn into_loaded(self) -> Result<Loaded, ConfigError> {
+    pub(super) fn into_loaded(self) -> Result<(Loaded, ExtendedConfig), ConfigError> {
         if !self.origins.contains_key("data_dir") {
             let key = "data_dir";
             return Err(ConfigError::Missing { key, flag: flag_name(key), variable: variable_name(key) });
         }
         // Lossy, because values of flags and variables are text even if the setting is a number.
-        let config: NodeConfig = self.values.extract_lossy().map_err(|error| self.invalid(error))?;
+        let extended: ExtendedConfig = self.values.extract_lossy().map_err(|error| self.invalid(error))?;
+        extended.validate().map_err(|bounds| self.broken(bounds.into()))?;
+        let mut values: figment::value::Dict = self.values.extract().map_err(|error| self.invalid(error))?;
+        values.retain(|key, _| !ExtendedConfig::SECTIONS.contains(&key.as_str()));
+        let config: NodeConfig =
+            Figment::from(Serialized::defaults(values)).extract_lossy().map_err(|error| self.invalid(error))?;
         config.validate().map_err(|rule| self.broken(rule))?;
         let setting = |(key, value)| Setting { key, value, origin: self.origin(key) };
-        let settings = config.settings().into_iter().map(setting).collect();
-        Ok(Loaded { config, settings })
+        let settings = config.settings().into_iter().chain(extended.settings()).map(setting).collect();
+        Ok((Loaded { config, settings }, extended))
     }
 
     fn add_text(&mut self, key: &'static str, value: &str, origin: Origin) {
