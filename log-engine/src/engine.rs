@@ -140,6 +140,15 @@ impl LogEngine {
         Ok(self.writers.erase_journals(logs, index))
     }
 
+    /// Replays the journal into the closed logs whose syncs have failed, so that they can be opened again. Blocks.
+    ///
+    /// # Errors
+    /// If the file system fails, or a concurrent write makes the journal look incomplete. The call can be repeated.
+    pub fn replay_failed_logs(&self) -> io::Result<()> {
+        let logs = self.logs.all().into_iter().filter_map(|log| log.upgrade());
+        self.journals.as_ref().map_or(Ok(()), |journals| journals.replay_failed(logs))
+    }
+
     /// Records that the log in this directory was removed. Each later [`erase_journal`](Self::erase_journal) covers it.
     pub fn note_removal(&self, log: &Path) {
         self.writers.note_removal(log);

@@ -96,9 +96,7 @@ fn unsupported(found: u8, supported: u8) -> String {
 
 /// A failed write or `fsync`. The log is poisoned: it accepts no further writes.
 #[derive(Clone, Debug, thiserror::Error)]
-#[error(
-    "a write failed, and the log accepts no further writes: {reason}; repair the disk or free disk space, then restart the node"
-)]
+#[error("a write failed, and the log accepts no further writes: {reason}; repair the disk or free disk space")]
 pub struct LogFailure {
     /// The operation that failed and its error.
     pub reason: Arc<str>,

@@ -105,7 +105,7 @@ impl SegmentFile {
             Synced::Sound => {}
             Synced::Failed => return Err(io::Error::other("an earlier sync has failed")),
             Synced::Lost => {
-                let reason = "an earlier sync has failed; the next startup of the node rewrites the file";
+                let reason = "an earlier sync has failed; the journal must be replayed into the file";
                 return Err(io::Error::other(reason));
             }
         }
@@ -135,6 +135,11 @@ impl SegmentFile {
         self.sync_through(&handle)?;
         self.evict_synced(&*handle);
         Ok(())
+    }
+
+    /// Returns true if a sync has failed while the segment is active. Only a replay of the journal can settle it.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.writing().is_some() && *self.synced.lock() != Synced::Sound
     }
 
     /// Called after a write that goes through the journal.

@@ -180,6 +180,12 @@ impl Shared {
         file.map_or(Ok(()), |file| file.settle())
     }
 
+    /// Returns the segment of a closed log that may lack bytes which only the journal has.
+    pub(crate) fn unsettled(&self) -> Option<Arc<SegmentFile>> {
+        let file = self.journaled.lock().clone();
+        file.filter(|file| self.is_closed() && file.has_failed())
+    }
+
     pub(crate) fn is_closed(&self) -> bool {
         self.closed.load(Relaxed)
     }

@@ -35,6 +35,7 @@ use std::{
 use crate::{
     Shortage, Vfs,
     format::{INCOMPLETE, UNFINISHED_SUFFIX},
+    shared::Shared,
     write::{read_small_file, replace_file},
 };
 use format::{Current, HEAD_SIZE};
@@ -114,7 +115,7 @@ impl JournalOptions {
 pub(crate) struct Journals {
     vfs: Arc<dyn Vfs>,
     directory: PathBuf,
-    generation: u64,
+    current: Current,
 }
 
 impl Journals {
@@ -130,14 +131,34 @@ impl Journals {
         let journals = (0..files as u32).map(create).collect::<io::Result<Vec<_>>>()?;
         // The directory entries must be durable before the files are activated.
         vfs.sync_directory(directory).map_err(at(directory))?;
-        write_current(&**vfs, directory, Current { generation, files: files as u32 })?;
-        Ok((Self { vfs: vfs.clone(), directory: directory.clone(), generation }, journals))
+        let current = Current { generation, files: files as u32 };
+        write_current(&**vfs, directory, current)?;
+        Ok((Self { vfs: vfs.clone(), directory: directory.clone(), current }, journals))
+    }
+
+    /// Replays the journal into those of these logs that were closed after a failed sync. Their rounds are intact, because a
+    /// region is not reused while one of its segments is unsettled.
+    pub(crate) fn replay_failed(&self, logs: impl Iterator<Item = Arc<Shared>>) -> io::Result<()> {
+        let failed: Vec<_> = logs.filter_map(|log| Some((log.unsettled()?, log))).collect();
+        if failed.is_empty() {
+            return Ok(());
+        }
+        let writes = recover::collect_all(&*self.vfs, &self.directory, self.current)?;
+        let (root, mut result) = (self.directory.parent().unwrap_or(&self.directory), Ok(()));
+        for (file, log) in failed {
+            let writes = writes.get(log.directory.strip_prefix(root).map_err(io::Error::other)?);
+            match replay::replay_closed(&*self.vfs, &log.directory, writes.map_or(&[], Vec::as_slice)) {
+                Ok(_) => file.finish(),
+                Err(error) => result = Err(error),
+            }
+        }
+        result
     }
 
     /// Marks the journal empty. All segments must be synced. Fails if a log still lacks entries that could not be
     /// replayed.
     pub(crate) fn end(&self) -> io::Result<()> {
-        write_current(&*self.vfs, &self.directory, Current { generation: self.generation, files: 0 })?;
+        write_current(&*self.vfs, &self.directory, Current { files: 0, ..self.current })?;
         remove_files(&*self.vfs, &self.directory)?;
         match unreplayed::exists(&*self.vfs, &self.directory)? {
             true => {
@@ -219,4 +240,12 @@ const ADVICE: &str = "this journal may hold the last entries of any replica on t
 /// The error for a journal that cannot be trusted.
 fn damaged(path: &Path, reason: &str, advice: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("{}: {reason}; {advice}", path.display()))
+}
+
+/// Returns true if an error of the engine's startup proves that the journal is corrupt. A journal that is missing, unreadable or of
+/// another format may be intact.
+#[must_use]
+pub fn is_journal_corrupt(error: &io::Error) -> bool {
+    let has = |reason: &str| error.to_string().ends_with(&format!("{reason}; {ADVICE}"));
+    error.kind() == io::ErrorKind::InvalidData && ["is damaged", "is truncated", "is malformed"].into_iter().any(has)
 }

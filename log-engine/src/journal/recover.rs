@@ -17,6 +17,7 @@ use super::{
     replay::{JournaledWrite, ReplayOutcome, replay},
     unreplayed, write_current,
 };
+use crate::Vfs;
 
 /// A summary of the journal replay at startup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -42,13 +43,7 @@ pub fn recover_journal(options: &JournalOptions) -> io::Result<JournalRecovery> 
             false => Ok(JournalRecovery::default()),
         };
     };
-    let mut logs = Logs::new();
-    for number in 0..current.files {
-        let path = file_path(directory, current.generation, number);
-        let file = JournalFile::open(vfs, path.clone(), ADVICE)?;
-        let file = file.ok_or_else(|| damaged(&path, "it is missing", ADVICE))?;
-        collect(file, &mut logs)?;
-    }
+    let mut logs = collect_all(vfs, directory, current)?;
     if !logs.is_empty() || unreplayed::exists(vfs, directory)? {
         options.check_mounted()?;
     }
@@ -69,6 +64,18 @@ pub fn recover_journal(options: &JournalOptions) -> io::Result<JournalRecovery> 
     }
     remove_files(vfs, directory)?;
     Ok(recovery)
+}
+
+/// Returns the location of each log's writes in all active files.
+pub(super) fn collect_all(vfs: &dyn Vfs, directory: &Path, current: Current) -> io::Result<Logs> {
+    let mut logs = Logs::new();
+    for number in 0..current.files {
+        let path = file_path(directory, current.generation, number);
+        let file = JournalFile::open(vfs, path.clone(), ADVICE)?;
+        let file = file.ok_or_else(|| damaged(&path, "it is missing", ADVICE))?;
+        collect(file, &mut logs)?;
+    }
+    Ok(logs)
 }
 
 /// Records the location of each log's writes, by the log's path in the journal.

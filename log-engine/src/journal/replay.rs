@@ -1,4 +1,4 @@
-//! Journal replay: writes the journaled bytes back to their segments at startup.
+//! Journal replay: writes the journaled bytes back to their segments, at startup or after a failed sync.
 
 use std::{
     io::{self, IoSlice},
@@ -97,6 +97,11 @@ pub(super) fn replay(vfs: &dyn Vfs, root: &Path, logs: &[(PathBuf, Vec<Journaled
             Ok(all)
         })
     })
+}
+
+/// Replays the writes of one closed log while the journal stays active.
+pub(super) fn replay_closed(vfs: &dyn Vfs, directory: &Path, kept: &[JournaledWrite]) -> io::Result<u64> {
+    replay_log(vfs, directory, kept).map_err(|(ReplayError::Fatal(error) | ReplayError::Log(error))| error)
 }
 
 /// Returns the number of bytes written, or `None` if the replay failed for this log.

@@ -28,9 +28,25 @@ fn a_failed_background_sync_loses_nothing_and_stops_one_log() {
     // A new process puts back what the disk has lost. The same one would not notice that it is lost.
     drop(node.logs.remove(0));
     let refused = node.open(0, false).err().unwrap().to_string();
-    assert!(refused.contains("the next startup"), "{refused}");
+    assert!(refused.contains("must be replayed"), "{refused}");
     let node = Node::start(&node.crash(), 2);
     assert!(node.lengths()[0] >= acknowledged && node.lengths()[1] == acknowledged + 20, "{:?}", node.lengths());
+}
+
+#[test]
+fn a_log_whose_sync_has_failed_opens_whole_after_a_replay() {
+    let mut node = Node::new(1);
+    node.disk.inject(syncs_of(0), Fault::Broken);
+    let acknowledged = (0..).take_while(|_| wait(&node.append(0, &"needed".repeat(200))).is_ok()).last().unwrap() + 1;
+    drop(node.logs.remove(0));
+    assert!(node.open(0, false).is_err() && node.engine.replay_failed_logs().is_err());
+    node.disk.heal_all();
+    assert!(node.open(0, false).is_err(), "a later sync proves nothing");
+    node.engine.replay_failed_logs().unwrap();
+    drop(node.open(0, false).unwrap());
+    // Without the journal, only the segment has the entries.
+    assert!(node.engine.close_journal().unwrap());
+    assert!(Node::start(&node.crash(), 1).lengths()[0] >= acknowledged);
 }
 
 #[test]
