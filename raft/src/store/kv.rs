@@ -15,6 +15,14 @@ impl KvError {
     pub fn shortage(&self) -> Option<Shortage> {
         Shortage::told_by(&self.0)
     }
+
+    /// Returns true if the error proves that the store is corrupt. RocksDB also uses that word for files that are missing,
+    /// unreadable or of a newer format.
+    #[must_use]
+    pub fn is_corruption(&self) -> bool {
+        let doubts = ["IO error", "No such file", "Permission denied", "nsupported", "nknown"];
+        self.0.starts_with("Corruption: ") && !doubts.iter().any(|doubt| self.0.contains(doubt))
+    }
 }
 
 /// An atomic batch of writes.

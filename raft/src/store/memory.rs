@@ -3,11 +3,11 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use super::{KvBatch, KvError, KvStore};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 /// The store of one node. It survives crashes; the handles from [`MemoryStore::mount`] do not.
 #[derive(Debug, Default)]
-pub struct MemoryStore(Mutex<State>);
+pub struct MemoryStore(Mutex<State>, Condvar);
 
 #[derive(Debug, Default)]
 struct State {
@@ -15,6 +15,7 @@ struct State {
     live: BTreeMap<Vec<u8>, Vec<u8>>,
     flushed: BTreeMap<Vec<u8>, Vec<u8>>,
     refuses: bool,
+    holds: bool,
 }
 
 impl MemoryStore {
@@ -34,11 +35,18 @@ impl MemoryStore {
         let mut state = self.state();
         state.life += 1;
         state.live = state.flushed.clone();
+        self.1.notify_all();
     }
 
     /// Enables or disables the failure of all writes.
     pub fn refuse(&self, refuses: bool) {
         self.state().refuses = refuses;
+    }
+
+    /// Blocks all flushes until the next crash, or releases them.
+    pub fn hold(&self, holds: bool) {
+        self.state().holds = holds;
+        self.1.notify_all();
     }
 
     /// Flushes, as the operating system may at any time.
@@ -83,6 +91,7 @@ impl KvStore for Mount {
     }
 
     fn flush(&self) -> Result<(), KvError> {
+        self.store.1.wait_while(&mut self.store.state(), |state| state.holds && state.life == self.life);
         self.with(|state| state.flushed = state.live.clone())
     }
 }

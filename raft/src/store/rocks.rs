@@ -1,10 +1,11 @@
 //! The key-value store on RocksDB.
 //!
-//! If RocksDB runs out of disk space or file descriptors during background work, it rejects all writes until it is
+//! After a failed write or sync, for example for lack of disk space, RocksDB rejects all writes until it is
 //! reopened, and reopening loses unflushed writes. So this store also keeps all writes since the last flush in memory.
 //! While RocksDB rejects writes, they go to memory only, and reads check memory first. Each flush then tries to reopen
-//! RocksDB and to replay them.
+//! RocksDB and to replay them. That writes new files, so nothing relies on the pages of a failed sync.
 
+mod flushed;
 mod recent;
 
 use std::{
@@ -61,15 +62,16 @@ fn open(directory: &Path, info_log_bytes_max: usize) -> Result<DB, KvError> {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.set_manual_wal_flush(true);
-    // Keep everything before the first damaged record: a power cut may have torn the last flush. Damage to an earlier
-    // flush looks the same.
+    // Keep everything before the first damaged record: a power cut may have torn the last flush.
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     options.set_max_open_files(OPEN_FILES_MAX);
     options.set_write_buffer_size(WRITE_BUFFER_BYTES);
     options.set_keep_log_file_num(INFO_LOGS_MAX);
     options.set_max_log_file_size(info_log_bytes_max);
     options.set_max_background_jobs(2);
-    Ok(DB::open(&options, directory)?)
+    let db = DB::open(&options, directory)?;
+    flushed::check(directory, db.latest_sequence_number())?;
+    Ok(db)
 }
 
 fn writes(batch: &KvBatch) -> WriteBatch {
@@ -98,6 +100,9 @@ impl RocksStore {
 
     /// Reopens RocksDB and writes the rows that it had rejected. Called with `flushing` held.
     fn resume(&self) -> Result<(), KvError> {
+        // RocksDB would create an empty store where a failed volume has been unmounted.
+        let current = self.directory.join("CURRENT");
+        fs::metadata(&current).map_err(|error| KvError(format!("{}: {error}", current.display())))?;
         let is_open = self.db.read().is_some();
         if is_open {
             check_for_room(&self.directory).map_err(|error| KvError(error.to_string()))?;
@@ -110,6 +115,7 @@ impl RocksStore {
         let mut recent = self.recent.lock();
         opened.write(writes(&recent.as_batch()))?;
         opened.flush_wal(true)?;
+        flushed::record(&self.directory, opened.latest_sequence_number());
         *db = Some(opened);
         recent.clear();
         tracing::info!("the key-value store is accepting writes again");
@@ -153,11 +159,10 @@ impl KvStore for RocksStore {
     fn write(&self, batch: KvBatch) -> Result<(), KvError> {
         // Held throughout, so that `recent` and RocksDB get the writes in the same order.
         let mut recent = self.recent.lock();
-        if !recent.is_refused() {
-            match self.with(|db| db.write(writes(&batch))) {
-                Err(error) if error.shortage().is_some() => recent.refuse(&error),
-                written => written?,
-            }
+        if !recent.is_refused()
+            && let Err(error) = self.with(|db| db.write(writes(&batch)))
+        {
+            recent.refuse(&error);
         }
         recent.keep(batch);
         Ok(())
@@ -176,16 +181,14 @@ impl KvStore for RocksStore {
         }
         let before = recent.begin_flush();
         drop(recent);
-        let flushed = self.with(|db| db.flush_wal(true));
+        let flushed = self.with(|db| {
+            let sequence = db.latest_sequence_number();
+            db.flush_wal(true).map(|()| flushed::record(&self.directory, sequence))
+        });
         let mut recent = self.recent.lock();
-        match &flushed {
-            Ok(()) => {}
-            Err(error) => {
-                recent.take_back(before);
-                if error.shortage().is_some() {
-                    recent.refuse(error);
-                }
-            }
+        if let Err(error) = &flushed {
+            recent.take_back(before);
+            recent.refuse(error);
         }
         flushed
     }

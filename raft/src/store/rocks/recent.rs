@@ -28,7 +28,7 @@ impl Recent {
     pub(super) fn refuse(&mut self, error: &KvError) {
         if self.refused.is_none() {
             tracing::error!(%error, "the key-value store is rejecting writes: they are kept in memory only, and a \
-                 crash would lose them; free disk space, or raise the open file limit");
+                 crash would lose them; check the disk, its free space and the open file limit");
         }
         self.refused = Some(error.clone());
     }

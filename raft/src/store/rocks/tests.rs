@@ -19,7 +19,9 @@ fn batches_are_read_back_in_key_order_and_survive_a_reopen() {
 fn a_flush_that_a_power_cut_tore_costs_nothing_that_was_flushed_before() {
     let directory = tempfile::tempdir().unwrap();
     let store = RocksStore::open(directory.path()).unwrap();
+    let (bound, mut bound_before) = (directory.path().join(flushed::FILE), Vec::new());
     for key in [b"a", b"b"] {
+        bound_before = fs::read(&bound).unwrap_or_default();
         store.write(KvBatch::default().put(key.into(), vec![7; 100])).unwrap();
         store.flush().unwrap();
     }
@@ -31,8 +33,24 @@ fn a_flush_that_a_power_cut_tore_costs_nothing_that_was_flushed_before() {
     let end = bytes.len();
     bytes[end - 50..].fill(0);
     std::fs::write(&log, bytes).unwrap();
+    for _ in 0..2 {
+        assert!(RocksStore::open(directory.path()).unwrap_err().is_corruption(), "the flush had completed");
+    }
+    fs::write(&bound, bound_before).unwrap();
     let store = RocksStore::open(directory.path()).unwrap();
     assert_eq!((store.get(b"a").unwrap(), store.get(b"b").unwrap()), (Some(vec![7; 100]), None));
+}
+
+#[test]
+fn a_store_whose_volume_has_disappeared_is_not_recreated() {
+    let parent = tempfile::tempdir().unwrap();
+    let directory = parent.path().join("store");
+    let store = RocksStore::open(&directory).unwrap();
+    store.recent.lock().refuse(&KvError("IO error".to_owned()));
+    fs::rename(&directory, parent.path().join("unmounted")).unwrap();
+    fs::create_dir(&directory).unwrap();
+    assert!(!store.flush().unwrap_err().is_corruption());
+    assert_eq!(fs::read_dir(&directory).unwrap().count(), 0);
 }
 
 #[test]
