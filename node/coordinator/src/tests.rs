@@ -8,6 +8,7 @@ mod kafka;
 mod owners;
 mod pending;
 mod spreading;
+mod unused;
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -8,6 +8,9 @@ use quorate_protocol::CommittedOffset;
 
 use crate::{CoordinatorState, Topics, state::is_position};
 
+/// The number of groups that a coordinator keeps room for.
+const SPARE_GROUPS: usize = limits::GROUPS_PER_COORDINATOR_MAX / 10;
+
 /// A partition that was recovered from a single replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Recovered {
@@ -39,6 +42,18 @@ impl CoordinatorState {
             name
         };
         concerned.into_iter().map(begin).collect()
+    }
+
+    /// Deletes groups without any use if the coordinator is close to its limit: they have no members, no pending offsets, and no
+    /// committed offset in a topic that exists. Returns their number.
+    pub fn make_room(&mut self, topics: &impl Topics) -> usize {
+        if self.groups.len() + SPARE_GROUPS <= limits::GROUPS_PER_COORDINATOR_MAX {
+            return 0;
+        }
+        let unused =
+            self.groups.iter().filter(|(_, entry)| entry.committed.keys().all(|of| topics.was_deleted(of.topic)));
+        let unused: Vec<Name> = unused.map(|(name, _)| name.clone()).collect();
+        unused.iter().filter(|name| self.delete(name).is_ok()).take(SPARE_GROUPS).count()
     }
 
     /// Commits offset 0 in partitions that are new in the group's topics. Otherwise members that start at the end would

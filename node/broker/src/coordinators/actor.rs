@@ -28,6 +28,8 @@ use crate::{counters::COUNTERS, locate::find_led};
 
 /// The interval between liveness checks of members.
 const TICK: Duration = Duration::from_millis(100);
+/// The minimum interval between searches for unused groups.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of requests decided in one turn.
 const JOBS_PER_TURN_MAX: usize = 256;
 
@@ -46,6 +48,7 @@ struct Actor {
     started: Instant,
     /// The metadata index at which the groups' topics were last refreshed.
     topics_as_of: u64,
+    next_sweep: Instant,
     counts: watch::Sender<GroupCounts>,
 }
 
@@ -57,8 +60,18 @@ pub(super) async fn run(
     counts: watch::Sender<GroupCounts>,
 ) {
     let (rows, sessions, waiting) = (Rows::default(), Sessions::default(), Waiting::default());
-    let mut actor =
-        Actor { member, partition, rows, term: 0, sessions, waiting, started: Instant::now(), topics_as_of: 0, counts };
+    let mut actor = Actor {
+        member,
+        partition,
+        rows,
+        term: 0,
+        sessions,
+        waiting,
+        started: Instant::now(),
+        topics_as_of: 0,
+        next_sweep: Instant::now(),
+        counts,
+    };
     let mut ticks = every(TICK);
     let mut jobs = Vec::new();
     loop {
@@ -154,6 +167,15 @@ impl Actor {
             self.rows.state.refresh_modern(&topics, elapsed);
         }
         self.topics_as_of = topics.metadata_index();
+        if now >= self.next_sweep {
+            self.next_sweep = now + SWEEP_INTERVAL;
+            if let count @ 1.. = self.rows.state.make_room(&topics) {
+                tracing::info!(
+                    count,
+                    "deleted empty consumer groups without usable offsets, to make room for new ones"
+                );
+            }
+        }
         let now_ms = member.replicas.environment().clock.now_ms();
         let mut responses = Vec::with_capacity(jobs.len());
         let mut commits = 0;
