@@ -9,8 +9,9 @@ use crate::{
     moves::{MoveRow, MoveStep},
     placement::Change,
     state::{
-        ArchiveSchedule, ArchivedTopic, AuditRecord, Authority, Catalog, ChangeUsers, Invitation, InvitedNode, Leaving,
-        Levels, NodePlace, PeerSecurity, RecoverMetadata, RecoverPartition, RestoreSource, Targets, TopicAlteration,
+        ArchiveSchedule, ArchivedTopic, AuditRecord, Authority, Catalog, ChangeUsers, HealingChange, Invitation,
+        InvitedNode, Leaving, Levels, NodePlace, PeerSecurity, RecoverMetadata, RecoverPartition, RestoreSource,
+        Targets, TopicAlteration,
     },
 };
 
@@ -253,6 +254,8 @@ pub enum MetadataCommand {
         /// The topics.
         topics: Vec<TopicId>,
     },
+    /// Changes the state of self-healing. Since level 12.
+    Heal(HealingChange),
 }
 
 /// A command nested in another one. It stays encoded until it is applied: with a recursive type, a deeply nested

@@ -16,12 +16,14 @@ mod state;
 pub use access::{GroupAccess, Identity, Rights, TopicAccess};
 pub use command::{Join, MetadataCommand, MetadataRefusal, MetadataReply, RecordedCommand};
 pub use moves::{MoveRow, MoveStep};
-pub use placement::{Change, Goal, NodeLoad, Placed, choose_voters, place, plan, plan_at_most, prefer_leaders};
+pub use placement::{
+    Change, Goal, NodeLoad, Placed, choose_voters, place, plan, plan_at_most, plan_rebuild, prefer_leaders,
+};
 pub use state::{
     ArchiveRow, ArchiveSchedule, ArchivedTopic, Assignment, AuditOutcome, AuditRecord, AuditedRow, Authority,
-    AuthorityRow, Catalog, ChangeUsers, ClientKeyRow, Credential, DecodeMetadataError, FormerAuthority, Invitation,
-    InvitedNode, KafkaBatches, KeyedBatches, LEVELS, Leaving, Levels, LostRecords, MetadataRecoveryRow, MetadataState,
-    NoKafkaBatches, NodePlace, NodeRow, PeerSecurity, PeersRow, PinRow, QuotaRow, Reassignment, RecoverMetadata,
-    RecoverPartition, RecoveryRow, RestoreRow, RestoreSource, Row, Targets, Tombstone, TopicAlteration,
-    TopicCommandError, TopicRow, Transactions, UserChange, UserRow,
+    AuthorityRow, Catalog, ChangeUsers, ClientKeyRow, Credential, DecodeMetadataError, FormerAuthority, HealingChange,
+    HealingRow, Invitation, InvitedNode, KafkaBatches, KeyedBatches, LEVELS, Leaving, Levels, LostRecords,
+    MetadataRecoveryRow, MetadataState, NoKafkaBatches, NodePlace, NodeRow, PeerSecurity, PeersRow, PinRow, QuotaRow,
+    Reassignment, RebuildCause, RecoverMetadata, RecoverPartition, RecoveryRow, RestoreRow, RestoreSource, Row,
+    Targets, Tombstone, TopicAlteration, TopicCommandError, TopicRow, Transactions, UserChange, UserRow,
 };

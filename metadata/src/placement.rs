@@ -11,7 +11,7 @@ mod voters;
 use quorate_cluster_config::{NodeId, PartitionId};
 
 pub use leaders::prefer_leaders;
-pub use plan::{Change, Goal, plan, plan_at_most};
+pub use plan::{Change, Goal, plan, plan_at_most, plan_rebuild};
 pub use voters::choose_voters;
 
 /// A node and its current load.

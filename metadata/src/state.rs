@@ -24,6 +24,7 @@ pub use archive::{ArchiveRow, ArchiveSchedule, ArchivedTopic, Catalog, RestoreRo
 use audit::Audit;
 pub use audit::{AuditOutcome, AuditRecord, AuditedRow, LostRecords};
 pub use authority::{Authority, AuthorityRow, FormerAuthority};
+pub use healing::{HealingChange, HealingRow, RebuildCause};
 pub use invitations::{Invitation, InvitedNode};
 pub use levels::{KafkaBatches, KeyedBatches, LEVELS, Levels, NoKafkaBatches, Transactions};
 pub use nodes::{Leaving, NodePlace, NodeRow};
@@ -143,6 +144,8 @@ pub enum Row {
     Restore(Arc<RestoreRow>),
     /// A finished restore.
     RestoreGone(TopicId),
+    /// The state of self-healing.
+    Healing(Arc<HealingRow>),
 }
 
 /// A replica that was removed from its partition. Its files may be deleted, and their contents are never treated as
@@ -213,6 +216,7 @@ pub struct MetadataState {
     audit: Audit,
     archive: ArchiveRow,
     restores: Map<TopicId, Arc<RestoreRow>>,
+    healing: Arc<HealingRow>,
 }
 
 impl MetadataState {
@@ -305,6 +309,7 @@ impl MetadataState {
             }
             MetadataCommand::RestoreTopic { source, topic, live } => self.restore_topic(*source, topic, live, index),
             MetadataCommand::EndRestores { topics } => self.end_restores(topics),
+            MetadataCommand::Heal(change) => self.heal(change),
             MetadataCommand::As { record, command } => self.apply_as(record, command, index),
             MetadataCommand::ForgetRecords { until, lost } => Ok(self.forget_records(*until, *lost)),
         };
@@ -369,6 +374,7 @@ impl MetadataState {
         let rows = rows.chain((peers.revision > 0).then(|| Row::Peers(peers.clone())));
         let rows = rows.chain((!invitations.is_empty()).then(|| Row::Invitations(invitations.clone())));
         let rows = rows.chain(audit.rows()).chain(self.archive_rows());
+        let rows = rows.chain((*self.healing != HealingRow::default()).then(|| Row::Healing(self.healing.clone())));
         let options = self.options.iter();
         let rows =
             rows.chain(options.map(|(topic, options)| Row::TopicOptions { topic: *topic, options: options.clone() }));
@@ -432,6 +438,7 @@ impl MetadataState {
                 Row::Quota(row) => self.users.load_quota(row),
                 Row::Peers(row) => self.peers = row,
                 Row::Invitations(invitations) => self.invitations = invitations,
+                Row::Healing(row) => self.healing = row,
                 Row::Archive(row) => self.archive = row,
                 Row::Restore(row) => self.restores.insert_mut(row.topic, row),
                 Row::RestoreGone(topic) => _ = self.restores.remove_mut(&topic),
@@ -450,6 +457,7 @@ impl MetadataState {
 mod archive;
 mod audit;
 mod authority;
+mod healing;
 mod invitations;
 pub(crate) mod levels;
 mod moves;

@@ -6,7 +6,7 @@ use clap::{
     Parser, Subcommand,
     builder::{OsStringValueParser, TypedValueParser},
 };
-use quorate_cluster_config::{ConfigError, Loaded, NodeConfig, Sources, built_from, version_output};
+use quorate_cluster_config::{ConfigError, ExtendedConfig, Loaded, NodeConfig, Sources, built_from, version_output};
 
 static VERSION: LazyLock<String> = LazyLock::new(|| version_output(env!("CARGO_PKG_VERSION"), commit()));
 
@@ -182,7 +182,7 @@ pub(crate) enum ArchiveCommand {
 }
 
 impl Args {
-    pub(crate) fn load(&self) -> Result<Loaded, ConfigError> {
+    pub(crate) fn load(&self) -> Result<(Loaded, ExtendedConfig), ConfigError> {
         // An archive is inspected without one.
         let data_dir =
             self.data_dir.clone().or(matches!(self.command, Some(Command::Archive { .. })).then(|| ".".to_owned()));
@@ -207,6 +207,6 @@ impl Args {
         ];
         let flags = flags.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value.clone()?))).collect();
         let sources = Sources { file: self.config.clone(), flags, ..Sources::default() };
-        NodeConfig::load(&sources.with_process_environment())
+        NodeConfig::load_extended(&sources.with_process_environment())
     }
 }

@@ -15,6 +15,7 @@ mod node;
 mod recover_metadata;
 #[cfg(test)]
 mod reference;
+mod rejoin;
 mod runtime;
 mod seams;
 mod service_manager;

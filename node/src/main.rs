@@ -91,7 +91,7 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
         man::write(directory)?;
         return Ok(ExitCode::SUCCESS);
     }
-    let loaded = args.load()?;
+    let (loaded, extended) = args.load()?;
     if let Some(Command::Archive { command }) = &args.command {
         return archive::run(command, loaded.config.archive);
     }
@@ -126,7 +126,7 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
         let mut terminate = signal(SignalKind::terminate())?;
         let mut interrupt = signal(SignalKind::interrupt())?;
         let node = tokio::select! {
-            node = Node::start(loaded.config, seams) => Some(node?),
+            node = Node::start_extended(loaded.config, seams, extended) => Some(node?),
             _ = terminate.recv() => None,
             _ = interrupt.recv() => None,
         };

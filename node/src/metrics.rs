@@ -16,7 +16,7 @@ use std::{
 
 use quorate_log_engine::SYNC_TIME_BOUNDS_US;
 use quorate_node_broker::{Broker, counters::COUNTERS};
-use quorate_node_cluster::{Member, monitor::exposure::open_address_of};
+use quorate_node_cluster::{HealingCounters, Member, monitor::exposure::open_address_of};
 use quorate_protocol::{NodeInfo, NodeState};
 use quorate_raft::{Role, WallClock};
 
@@ -76,6 +76,11 @@ fn collect_health(samples: &mut Samples, member: &Member) {
     let kinds: BTreeSet<_> = conditions.iter().map(|condition| (&condition.kind, condition.unhealthy)).collect();
     for (kind, unhealthy) in kinds {
         samples.add(&catalog::CONDITION, &[kind, &unhealthy.to_string()], 1);
+    }
+    samples.add(&catalog::FITNESS, &[member.healing.fitness().name()], 1);
+    let HealingCounters { demotions, reopens, rebuilds, rejoins } = &member.healing.counters;
+    for (action, count) in [("demote", demotions), ("reopen", reopens), ("rebuild", rebuilds), ("rejoin", rejoins)] {
+        samples.add(&catalog::HEALING_ACTIONS, &[action], count.load(Relaxed));
     }
     samples.add(&catalog::OPEN_TO_EVERYONE, &[], f64::from(open_address_of(member).is_some()));
     let ahead_ms = member.clock.ahead_ms();

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use quorate_cluster_config::{Address, ClusterId, GroupId, NodeConfig};
+use quorate_cluster_config::{Address, ClusterId, ExtendedConfig, GroupId, NodeConfig};
 use quorate_log_engine::LogEngine;
 use quorate_node_broker::{Broker, audit, session::ClientListener};
 use quorate_node_cluster::{
-    Build, Cluster, PeerServer,
+    Build, Cluster, Healing, PeerServer,
     certificates::Certificates,
     check_seeds,
-    data_dir::DataDir,
+    data_dir::{DataDir, check_mounted},
+    disk_watch::WatchedStore,
     form,
     identity::{Formation, Identity},
     net::{Listener, Net},
@@ -29,7 +30,7 @@ use crate::{
     client_services::BrokerServices,
     error::NodeError,
     http::{self, Web, WebGuard},
-    journal,
+    journal, rejoin,
     seams::Seams,
     service_manager, store_format,
 };
@@ -43,7 +44,14 @@ pub struct Node {
     web: Option<WebGuard>,
     store: Arc<dyn KvStore>,
     engine: Arc<LogEngine>,
-    _data_dir: DataDir,
+    _data_dir: Arc<DataDir>,
+}
+
+/// The parts of a starting node that must be released before another attempt.
+struct Attempt {
+    healing: Arc<Healing>,
+    tasks: JoinSet<()>,
+    store: Option<Arc<WatchedStore>>,
 }
 
 async fn listen(net: &Arc<dyn Net>, address: &Address, flag: &'static str) -> Result<Box<dyn Listener>, NodeError> {
@@ -51,18 +59,52 @@ async fn listen(net: &Arc<dyn Net>, address: &Address, flag: &'static str) -> Re
 }
 
 impl Node {
-    /// Starts a node and returns once it has joined its cluster. When forming a new cluster, this waits for all seeds.
+    /// Starts a node and returns once it has joined its cluster. When forming a new cluster, this waits for all seeds. A node
+    /// with corrupt data waits until the cluster has admitted it under a new ID.
     ///
     /// The future is boxed so that it is compiled once, in this crate, and not in every crate that starts a node.
     ///
     /// # Errors
     /// See [`NodeError`].
     pub fn start(config: NodeConfig, seams: Seams) -> BoxFuture<'static, Result<Self, NodeError>> {
-        Box::pin(Self::run(config, seams))
+        Self::start_extended(config, seams, ExtendedConfig::default())
     }
 
-    async fn run(config: NodeConfig, seams: Seams) -> Result<Self, NodeError> {
-        let data_dir = DataDir::open(&config.data_dir)?;
+    /// Like [`start`](Self::start), with further settings.
+    ///
+    /// # Errors
+    /// See [`NodeError`].
+    pub fn start_extended(
+        config: NodeConfig,
+        seams: Seams,
+        extended: ExtendedConfig,
+    ) -> BoxFuture<'static, Result<Self, NodeError>> {
+        Box::pin(async move {
+            extended.required_mount.as_deref().map(check_mounted).transpose()?;
+            let data_dir = Arc::new(DataDir::open(&config.data_dir)?);
+            loop {
+                let mut attempt =
+                    Attempt { healing: Healing::new(extended.healing.clone()), tasks: JoinSet::new(), store: None };
+                let error = match Self::run(config.clone(), seams.clone(), data_dir.clone(), &mut attempt).await {
+                    Ok(node) => return Ok(node),
+                    Err(error) => error,
+                };
+                attempt.tasks.shutdown().await;
+                attempt.healing.abandon();
+                attempt.store.iter().for_each(|store| store.close());
+                rejoin::ask_if_corrupt(error, &config, &extended.healing, &seams, &data_dir).await?;
+            }
+        })
+    }
+
+    async fn run(
+        config: NodeConfig,
+        seams: Seams,
+        data_dir: Arc<DataDir>,
+        attempt: &mut Attempt,
+    ) -> Result<Self, NodeError> {
+        let Attempt { healing, tasks, store: opened } = attempt;
+        let seams = Seams { vfs: healing.disk.vfs(seams.vfs), ..seams };
         let certificates = Certificates::new(&config)?;
         let peer_listener = listen(&seams.net, &config.peer_listen, "--peer-listen").await?;
         let mut client_listeners = vec![(ClientListener::First, listen(&seams.net, &config.listen, "--listen").await?)];
@@ -77,10 +119,11 @@ impl Node {
             Some(address) => Some(listen(&seams.net, address, "--http-listen").await?),
             None => None,
         };
-        let (open, directory) = (seams.store.clone(), data_dir.store());
-        let store = tokio::task::spawn_blocking(move || open.open(&directory))
+        let with = (config.clone(), seams.clone(), data_dir.clone());
+        let store = tokio::task::spawn_blocking(move || rejoin::open_store(&with.0, &with.1, &with.2))
             .await
-            .unwrap_or_else(|error| Err(KvError(error.to_string())))?;
+            .unwrap_or_else(|error| Err(KvError(error.to_string()).into()))?;
+        let store: Arc<dyn KvStore> = opened.insert(healing.disk.store(store, &data_dir.store())).clone();
         store_format::check(&store, Identity::is_saved(&store)?)?;
         store_format::check_level(&*store, seams.build.levels)?;
         let identity = Identity::load(&store)?;
@@ -95,7 +138,7 @@ impl Node {
         }
         let net = dialer(&config, &seams, &data_dir, &store).await?;
         let cluster = Cluster::new(
-            config.clone(),
+            (config.clone(), healing.clone()),
             store.clone(),
             net.clone(),
             seams.build,
@@ -106,7 +149,6 @@ impl Node {
         cluster.directory().update(stored_nodes(&*store)?.into_iter().map(|node| (node.id, node.place.peer_address)));
         let broker = Broker::new(cluster.clone());
         read_secrets(&cluster)?;
-        let mut tasks = JoinSet::new();
         let peer_listener = guard(peer_listener, &cluster, Port::Peers);
         tasks.spawn(PeerServer::run(cluster.clone(), Arc::new(BrokerServices(broker.clone())), peer_listener));
         for (kind, listener) in client_listeners {
@@ -137,10 +179,10 @@ impl Node {
         let metadata = MetadataReplica::open(&environment, &record).await?;
         let member =
             cluster.become_member(identity, environment, journal, transport, metadata, broker.connections.slots());
-        start_all(&mut tasks, &cluster, &member);
-        broker.start(&mut tasks, &member);
+        start_all(tasks, &cluster, &member);
+        broker.start(tasks, &member);
         service_manager::status(format_args!("node {} of cluster {}", member.identity.node, member.identity.cluster));
-        Ok(Self { broker, tasks, web, store, engine, _data_dir: data_dir })
+        Ok(Self { broker, tasks: std::mem::take(tasks), web, store, engine, _data_dir: data_dir })
     }
 
     /// Returns the identity of this node.

@@ -30,6 +30,9 @@ tests:
       - { series: 'quorate_oldest_transaction_age_seconds{job="quorate", instance="n1"}', values: "0x60 0+60x120" }
       - { series: 'quorate_archive_lag_seconds{job="quorate", instance="n1"}', values: "5x60 0+60x120" }
       - { series: 'quorate_condition{job="quorate", instance="n1", kind="archive_refused", unhealthy="false"}', values: "_x60 1x120" }
+      - { series: 'quorate_condition{job="quorate", instance="n1", kind="healing_held", unhealthy="false"}', values: "_x60 1x120" }
+      - { series: 'quorate_condition{job="quorate", instance="n1", kind="rebuilt", unhealthy="false"}', values: "_x60 1x120" }
+      - { series: 'quorate_fitness{job="quorate", instance="n1", fitness="stalled"}', values: "_x60 1x120" }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 59m
@@ -52,6 +55,9 @@ tests:
           - { labels: '{alertname="QuorateTransactionHoldsReaders"}', value: 1 }
           - { labels: '{alertname="QuorateArchiveBehind"}', value: 1 }
           - { labels: '{alertname="QuorateArchiveFails"}', value: 1 }
+          - { labels: '{alertname="QuorateNodeUnfit"}', value: 1 }
+          - { labels: '{alertname="QuorateHealingHeld"}', value: 1 }
+          - { labels: '{alertname="QuorateHealingActs"}', value: 1 }
           - { labels: '{alertname="QuorateGroupFallsBehind"}', value: 1 }
           - { labels: '{alertname="QuorateMembersLost"}', value: 1 }
 

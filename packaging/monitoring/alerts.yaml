@@ -121,6 +121,30 @@ groups:
           summary: "The backup is {{ $value | humanizeDuration }} behind, and tiered topics grow on disk"
           action: "`quorate archive status` shows the reason. Check that the store is reachable and has space, and that the credentials are valid."
 
+      - alert: QuorateNodeUnfit
+        expr: quorate_fitness{fitness!~"fit|recovering"} > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is {{ $labels.fitness }}, so other nodes lead in its place"
+          action: "`quorate cluster health` names the cause. The node recovers by itself once that is fixed."
+
+      - alert: QuorateHealingHeld
+        expr: max by (job) (quorate_condition{kind="healing_held"}) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Partitions lack a replica, and the cluster cannot restore it by itself"
+          action: "`quorate cluster healing status` shows the reason and what to do."
+
+      - alert: QuorateHealingActs
+        expr: max by (job, kind) (quorate_condition{kind=~"rebuilding|rebuilt|data_set_aside"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster has replaced the replicas of a node, or is doing so: {{ $labels.kind }}"
+          action: "`quorate cluster health` names the node. Repair or remove it, and delete the files that it has set aside."
+
       - alert: QuorateArchiveFails
         expr: max by (job, kind) (quorate_condition{kind=~"archive_damaged|archive_refused|tiering_stalled|restore_failed"}) > 0
         for: 5m

@@ -66,7 +66,8 @@ impl Follower {
                     match request.and_then(|(request, claim)| Some((self.admit(request)?, claim))) {
                         Some((request, claim)) => {
                             let mut append = Box::pin(maybe_done(self.raft.append_entries(request)));
-                            // The first poll queues the request for Raft, behind the earlier ones.
+                            // The first poll queues the request for Raft, behind the earlier ones. If Raft's queue is full, it may overtake
+                            // one: Raft then reports a conflict, and the leader resends.
                             _ = poll_immediate(append.as_mut()).await;
                             pending.push_back((append, claim));
                         }

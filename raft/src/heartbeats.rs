@@ -3,23 +3,36 @@
 //! They are sent at the same instants as the node's other periodic work. openraft's own timer would wake every idle node once
 //! more per interval.
 
-use std::time::Duration;
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use openraft::{Raft, ServerState, async_runtime::watch::WatchReceiver};
 use tokio::task::JoinSet;
 
 use crate::{state_machine::StateMachine, timer::every, types::TypeConfig};
 
-/// Sends heartbeats whenever the replica leads, until it stops or the result is dropped.
-pub(crate) fn start(raft: Raft<TypeConfig, StateMachine>, interval: Duration) -> JoinSet<()> {
+/// Sends heartbeats whenever the replica leads, until it stops or the result is dropped. None are sent in the term `abdicated`.
+pub(crate) fn start(
+    raft: Raft<TypeConfig, StateMachine>,
+    interval: Duration,
+    abdicated: Arc<AtomicU64>,
+) -> JoinSet<()> {
     JoinSet::from_iter([async move {
         let mut ticks = every(interval);
         loop {
             ticks.tick().await;
-            let state = raft.metrics().borrow_watched().state;
-            if state == ServerState::Shutdown
-                || state == ServerState::Leader && raft.trigger().heartbeat().await.is_err()
-            {
+            let (state, term) = {
+                let metrics = raft.metrics();
+                let metrics = metrics.borrow_watched();
+                (metrics.state, metrics.current_term)
+            };
+            let leads = state == ServerState::Leader && abdicated.load(Relaxed) != term;
+            if state == ServerState::Shutdown || leads && raft.trigger().heartbeat().await.is_err() {
                 return;
             }
         }

@@ -27,6 +27,9 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 const HAND_OVER_MAX: Duration = Duration::from_secs(2);
 /// Timeout for the successor to sync its log.
 const TAKE_UP_MAX: Duration = Duration::from_millis(500);
+/// A follower that needs less than this for the entries that the leader had is keeping up. Under steady load, it may never have
+/// all committed entries at once, but it gets the rest while the leader accepts no proposals.
+const KEEPS_UP_WITHIN: Duration = Duration::from_millis(200);
 /// Interval between checks of the followers' progress, which openraft reports only in its metrics.
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -53,6 +56,18 @@ impl RaftReplica {
     /// As [`RaftReplica::hand_over`], but to this voter immediately, without waiting for it to catch up.
     pub async fn hand_over_to(&self, to: ReplicaId) -> bool {
         self.start_transfer(to).await.unwrap_or(false)
+    }
+
+    /// Stops leading at once, and offers the leadership to a voter. Nothing waits for Raft, which a hung disk may have blocked: if
+    /// the offer is not sent, the others hold an election.
+    pub fn abdicate(&self, to: ReplicaId) {
+        let status = self.status();
+        // Not the role: a leader whose log has failed counts as stopped, but Raft runs until its next write.
+        if status.leader == Some(self.id()) {
+            self.abdicated().store(status.term, Relaxed);
+            self.notes().note(Change::Role);
+            self.start_transfer(to);
+        }
     }
 
     /// Runs a transfer in its own task. If it ended with a cancelled caller, a failure would go unnoticed, and this
@@ -86,7 +101,8 @@ impl RaftReplica {
     /// `timeout`, a voter with all committed entries is sufficient.
     async fn successor(&self, only: Option<ReplicaId>, timeout: Duration) -> Option<ReplicaId> {
         let end = self.store().log().next_index();
-        let until = tokio::time::Instant::now() + timeout;
+        let began = tokio::time::Instant::now();
+        let until = began + timeout;
         loop {
             if !self.leads() {
                 return None;
@@ -101,7 +117,8 @@ impl RaftReplica {
                 let others =
                     voters.iter().filter(|voter| **voter != self.id() && only.is_none_or(|only| only == **voter));
                 let matched = metrics.replication.as_ref();
-                matched.and_then(|matched| successor(others, matched, metrics.local_committed))
+                let needed = metrics.local_committed.filter(|_| began.elapsed() >= KEEPS_UP_WITHIN);
+                matched.and_then(|matched| successor(others, matched, needed))
             };
             let caught_up = found.filter(|(_, last)| last.is_some_and(|last| last.index + 1 >= end));
             if let Some((voter, _)) = caught_up.or(found.filter(|_| tokio::time::Instant::now() >= until)) {
@@ -157,14 +174,13 @@ async fn transfer(
     }
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
-    if metrics.state == ServerState::Leader && metrics.current_term == term {
+    if metrics.state == ServerState::Leader && metrics.current_term == term && abdicated.swap(term, Relaxed) != term {
         tracing::warn!(
             replica = %us,
             %to,
             term,
             "the leadership transfer failed; another replica must start an election"
         );
-        abdicated.store(term, Relaxed);
     }
     false
 }

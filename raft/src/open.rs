@@ -10,11 +10,12 @@ use crate::{
     checkpoint::{Checkpoint, GroupState},
     codec,
     environment::{Environment, PAYLOAD_BYTES_MAX},
+    log_store::LogStore,
     memberships::Memberships,
     partition::PartitionRecovery,
     snapshots::Snapshots,
     store::{CommittedMarks, KvError, ReplicaPhase, ReplicaRecord, ReplicaRecords},
-    types::{LogId, StoredMembership, log_id},
+    types::{Entry, LogId, StoredMembership, log_id},
 };
 
 /// An error that prevented a replica from starting.
@@ -45,6 +46,20 @@ pub enum ReplicaOpenError {
 }
 
 impl ReplicaOpenError {
+    /// Returns true if the error proves that stored data is corrupt. A log that is missing, unreadable, of another format or of
+    /// another cluster may be intact.
+    #[must_use]
+    pub fn is_corruption(&self) -> bool {
+        match self {
+            Self::Log(OpenError::Io { .. } | OpenError::Format { .. } | OpenError::Lost { .. }) | Self::Raft { .. } => {
+                false
+            }
+            Self::Log(OpenError::SegmentHeader { reason, .. }) => !reason.starts_with("it belongs to cluster"),
+            Self::Log(_) | Self::Inconsistent { .. } => true,
+            Self::Store(error) => error.is_corruption(),
+        }
+    }
+
     /// Returns the exhausted resource, disk space or open files, if that is the cause. The replica can then be started
     /// later.
     #[must_use]
@@ -239,4 +254,17 @@ fn open(
         },
     };
     Ok(OpenedLog { log, committed, scanned_from, memberships, snapshots })
+}
+
+/// Writes the first entry of a new partition, which is the same on all its replicas, if this one has voted without getting it.
+/// openraft does not initialize such a replica, so the partition would depend on the return of the candidate.
+pub(crate) async fn write_first_entry(store: &LogStore, record: &ReplicaRecord) -> Result<(), ReplicaOpenError> {
+    let is_due = store.log().next_index() == 0 && !record.first_members.is_empty();
+    let Some(vote) = store.log().vote().filter(|_| is_due) else { return Ok(()) };
+    let payload = openraft::EntryPayload::Membership(record.first_members.clone().into());
+    let write = async {
+        let forced = store.force(vec![Entry { log_id: log_id(0, 0), payload }], vote)?;
+        io::Result::Ok(forced.await.map_err(io::Error::other)??)
+    };
+    write.await.map_err(|error| ReplicaOpenError::Raft { replica: record.replica, reason: error.to_string() })
 }

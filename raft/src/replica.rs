@@ -86,8 +86,8 @@ pub struct RaftReplica {
     damaged: AtomicBool,
     /// True if it rejects proposals because it reaches no majority: see [`RaftReplica::mute`].
     muted: AtomicBool,
-    /// The term in which a leadership transfer failed. openraft takes no more proposals from this leader in that term,
-    /// so we report it as a follower and the others elect.
+    /// The term in which a leadership transfer failed or was not awaited. openraft takes no more proposals from this leader in
+    /// that term, so we report it as a follower and the others elect.
     abdicated: Arc<AtomicU64>,
     /// Timeout for a read to reach a majority.
     read_timeout: Duration,
@@ -152,7 +152,9 @@ impl RaftReplica {
         let muted = AtomicBool::new(false);
         let notes = environment.changes.of(replica);
         tokio::spawn(note_changes(raft.server_metrics(), notes.clone()));
-        let start_heartbeats = || heartbeats::start(raft.clone(), environment.raft.heartbeat_interval);
+        let abdicated = Arc::<AtomicU64>::default();
+        let start_heartbeats =
+            || heartbeats::start(raft.clone(), environment.raft.heartbeat_interval, abdicated.clone());
         let heartbeats = environment.has_timers(record.group).then(start_heartbeats);
         let group = Self {
             id: record.group,
@@ -165,7 +167,7 @@ impl RaftReplica {
             space,
             damaged,
             muted,
-            abdicated: Arc::default(),
+            abdicated,
             read_timeout,
             notes,
             heartbeats,
@@ -263,7 +265,8 @@ impl RaftReplica {
             Some(_) => Role::Stopped,
             None => self.role_in(metrics.state, term),
         };
-        let leader = metrics.current_leader;
+        let leader =
+            metrics.current_leader.filter(|leader| *leader != self.replica || self.abdicated.load(Relaxed) != term);
         let leader_node = leader.and_then(|leader| metrics.membership_config.membership().get_node(&leader).copied());
         RaftStatus { role, term, leader, leader_node, failure, storage_full, damage: self.store.damage() }
     }

@@ -17,6 +17,7 @@ mod connector;
 mod consumer;
 mod error;
 mod group;
+mod healing;
 mod key_stream;
 mod login;
 mod place;
@@ -69,12 +70,12 @@ pub use quorate_protocol::{
     AnonymousClient, AnonymousClients, ArchivePoint, ArchiveRequest, ArchiveStatus, ArchiveVerification,
     AuthorityChange, AuthorityInfo, CertificateInfo, ClientProtocol, ClusterInfo, CommittedOffset, CompactionInfo,
     CompactionTicket, Condition, CredentialInfo, Departure, ErasureInfo, ErrorCode, Fingerprint, FingerprintError,
-    GroupInfo, GroupState, GroupSummary, Isolation, KeyIndexInfo, LeavingInfo, MemberId, MemberInfo, MemberSettings,
-    MetadataRecoveryInfo, MissingInfo, MoveInfo, MoveState, NodeInfo, NodeState, OffsetQuery, OpenTransaction,
-    OutlookInfo, OwnRights, PartitionInfo, PartitionTransactions, PassProgress, PeersInfo, PeersState, Problem,
-    ProducerEpoch, RecoveryInfo, ReplicaInfo, ReplicaRole, RestoreTopicRequest, RestoredOffsets, RestoredTopic,
-    SecurityInfo, ServeFrom, SurvivorInfo, TasksResponse as Tasks, Tls, TopicInfo, TransactionInfo, TransactionState,
-    UserInfo, coordinator_of, transaction_coordinator_of,
+    GroupInfo, GroupState, GroupSummary, HealingRequest, HealingStatus, Isolation, KeyIndexInfo, LeavingInfo, MemberId,
+    MemberInfo, MemberSettings, MetadataRecoveryInfo, MissingInfo, MoveInfo, MoveState, NodeHealing, NodeInfo,
+    NodeState, OffsetQuery, OpenTransaction, OutlookInfo, OwnRights, PartitionInfo, PartitionTransactions,
+    PassProgress, PeersInfo, PeersState, Problem, ProducerEpoch, RecoveryInfo, ReplicaInfo, ReplicaRole,
+    RestoreTopicRequest, RestoredOffsets, RestoredTopic, SecurityInfo, ServeFrom, SurvivorInfo, TasksResponse as Tasks,
+    Tls, TopicInfo, TransactionInfo, TransactionState, UserInfo, coordinator_of, transaction_coordinator_of,
 };
 #[doc(hidden)]
 pub use quorate_protocol::{

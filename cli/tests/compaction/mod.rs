@@ -174,9 +174,10 @@ fn every_reader_ends_on_partitions_that_begin_and_end_with_gaps() {
     assert!(state["last_pass_ms"].is_i64() && state["failure"].is_null() && state["is_overdue"] == false, "{state}");
     assert!(text(&local, "topic describe keys").contains("DIRTY RATIO"));
     text(&local, "local stop --dir");
-    let inspected = fs::read_dir(local.dir().join("node-1/data/replicas")).unwrap().map(|log| {
+    let entries = fs::read_dir(local.dir().join("node-1/data/replicas")).unwrap().map(|entry| entry.unwrap().path());
+    let inspected = entries.filter(|path| path.is_dir()).map(|log| {
         let arguments = ["log", "inspect", "--verify", "--entries"];
-        String::from_utf8(local.ok(&[&arguments[..], &[log.unwrap().path().to_str().unwrap()]].concat(), b"")).unwrap()
+        String::from_utf8(local.ok(&[&arguments[..], &[log.to_str().unwrap()]].concat(), b"")).unwrap()
     });
     let compacted: Vec<_> = inspected.filter(|shown| shown.contains("Compacted: ")).collect();
     assert!(compacted.len() == 1 && compacted[0].contains("copies of earlier records"), "{compacted:?}");

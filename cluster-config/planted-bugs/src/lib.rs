@@ -114,11 +114,29 @@ pub enum PlantedBug {
     GroupsCutLast,
     /// See [`what`](Self::what).
     PointIgnoresMarkers,
+    /// See [`what`](Self::what).
+    UnfitLeaderStays,
+    /// See [`what`](Self::what).
+    StalledLeaderStays,
+    /// See [`what`](Self::what).
+    RebuildDropsFirst,
+    /// See [`what`](Self::what).
+    RebuildIgnoresWidespread,
+    /// See [`what`](Self::what).
+    RebuildIgnoresMaintenance,
+    /// See [`what`](Self::what).
+    RebuildIgnoresSpace,
+    /// See [`what`](Self::what).
+    RebuildDeletesFiles,
+    /// See [`what`](Self::what).
+    RejoinKeepsId,
+    /// See [`what`](Self::what).
+    NoProbation,
 }
 
 impl PlantedBug {
     /// All bugs.
-    pub const ALL: [Self; 51] = [
+    pub const ALL: [Self; 60] = [
         Self::AckBeforeSync,
         Self::VoteBeforeSync,
         Self::DedupLostOnFailover,
@@ -170,6 +188,15 @@ impl PlantedBug {
         Self::UploadsUncommitted,
         Self::GroupsCutLast,
         Self::PointIgnoresMarkers,
+        Self::UnfitLeaderStays,
+        Self::StalledLeaderStays,
+        Self::RebuildDropsFirst,
+        Self::RebuildIgnoresWidespread,
+        Self::RebuildIgnoresMaintenance,
+        Self::RebuildIgnoresSpace,
+        Self::RebuildDeletesFiles,
+        Self::RejoinKeepsId,
+        Self::NoProbation,
     ];
 
     /// The bug's name in [`VARIABLE`].
@@ -227,6 +254,15 @@ impl PlantedBug {
             Self::UploadsUncommitted => "uploads-uncommitted",
             Self::GroupsCutLast => "groups-cut-last",
             Self::PointIgnoresMarkers => "point-ignores-markers",
+            Self::UnfitLeaderStays => "unfit-leader-stays",
+            Self::StalledLeaderStays => "stalled-leader-stays",
+            Self::RebuildDropsFirst => "rebuild-drops-first",
+            Self::RebuildIgnoresWidespread => "rebuild-ignores-widespread",
+            Self::RebuildIgnoresMaintenance => "rebuild-ignores-maintenance",
+            Self::RebuildIgnoresSpace => "rebuild-ignores-space",
+            Self::RebuildDeletesFiles => "rebuild-deletes-files",
+            Self::RejoinKeepsId => "rejoin-keeps-id",
+            Self::NoProbation => "no-probation",
         }
     }
 
@@ -319,6 +355,15 @@ impl PlantedBug {
             Self::UploadsUncommitted => "a point includes entries that are not committed",
             Self::GroupsCutLast => "a point takes the offsets of groups after the ends of the partitions",
             Self::PointIgnoresMarkers => "transactions write their markers while the partitions are cut",
+            Self::UnfitLeaderStays => "a node with a full or slow disk keeps its leaderships",
+            Self::StalledLeaderStays => "a node with a stalled disk keeps its clients and leaderships",
+            Self::RebuildDropsFirst => "a rebuild removes the old replica without adding a new one",
+            Self::RebuildIgnoresWidespread => "replicas are rebuilt while many nodes have failed",
+            Self::RebuildIgnoresMaintenance => "replicas are rebuilt despite a drain or a pause",
+            Self::RebuildIgnoresSpace => "replicas are rebuilt on a node without enough free space",
+            Self::RebuildDeletesFiles => "a node with a failed disk deletes the files of its rebuilt replicas",
+            Self::RejoinKeepsId => "a damaged node rejoins under its old ID",
+            Self::NoProbation => "a node regains leadership as soon as it recovers",
         }
     }
 

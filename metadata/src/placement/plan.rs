@@ -51,6 +51,31 @@ pub fn plan_at_most(partitions: &[Placed], nodes: &[NodeLoad], goal: Goal, chang
     planner.changes
 }
 
+/// Replaces the replicas on node `from` of those partitions for which `is_wanted` holds, the partitions with the fewest live replicas
+/// first. `room` has the possible targets, with the bytes that each can still take. A partition without a target is skipped.
+#[must_use]
+pub fn plan_rebuild(
+    partitions: &[Placed],
+    nodes: &[NodeLoad],
+    from: NodeId,
+    mut room: BTreeMap<NodeId, u64>,
+    is_wanted: impl Fn(PartitionId) -> bool,
+) -> Vec<Change> {
+    let mut planner = Planner::new(partitions, nodes);
+    let mut due: Vec<usize> = (0..partitions.len()).collect();
+    due.retain(|at| planner.partitions[*at].nodes.contains(&from) && is_wanted(planner.partitions[*at].id));
+    due.sort_by_key(|at| planner.partitions[*at].nodes.iter().filter(|node| planner.answers(**node)).count());
+    for at in due {
+        let bytes = planner.partitions[at].bytes;
+        let fits = |node: NodeId| room.get(&node).is_some_and(|room| *room >= bytes);
+        if let Some(add) = planner.target_among(at, Some(from), fits) {
+            room.entry(add).and_modify(|room| *room -= bytes);
+            planner.change(at, Some(from), Some(add));
+        }
+    }
+    planner.changes
+}
+
 /// Bytes are considered balanced if the nodes differ by at most this much, or by this fraction of the average node.
 const BYTES_APART_MIN: u64 = 1 << 30;
 pub(super) const BYTES_APART_SHARE: u64 = 5;
@@ -126,9 +151,14 @@ impl<'a> Planner<'a> {
 
     /// The best node for another replica of a partition: the most domains, then live nodes, then the least load.
     fn target(&self, at: usize, without: Option<NodeId>) -> Option<NodeId> {
+        self.target_among(at, without, |_| true)
+    }
+
+    fn target_among(&self, at: usize, without: Option<NodeId>, fits: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         let free = self.nodes.values().filter(|load| {
             load.takes_replicas
                 && load.takes_more
+                && fits(load.node)
                 && Some(load.node) != without
                 && !self.partitions[at].nodes.contains(&load.node)
         });

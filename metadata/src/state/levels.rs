@@ -42,7 +42,8 @@ pub struct Levels {
 /// | 9 | transactions (see [`Transactions`]), and permissions on transactional ids |
 /// | 10 | the topic options `index.keys` and `protected` |
 /// | 11 | the archive, and restores from it |
-pub const LEVELS: Levels = Levels { min: 1, max: 11 };
+/// | 12 | automatic rebuilds, and the rejoining of damaged nodes |
+pub const LEVELS: Levels = Levels { min: 1, max: 12 };
 
 /// The level that introduces batches from Kafka clients.
 const KAFKA_BATCHES: u32 = 2;

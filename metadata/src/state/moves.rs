@@ -147,7 +147,8 @@ impl MetadataState {
                 rows.push(Row::MoveGone(partition));
                 rows.extend(row.drop.map(|drop| {
                     // A replica that is replaced on its own node may be corrupt. Corrupt files are never deleted.
-                    let keep_files = row.add.is_some_and(|add| add.node == drop.node);
+                    let keep_files =
+                        row.add.is_some_and(|add| add.node == drop.node) || self.has_failed_disk(drop.node);
                     Row::Tombstone(Tombstone { replica: drop.replica, node: drop.node, keep_files })
                 }));
             }

@@ -113,7 +113,7 @@ impl MetadataState {
 
     /// Adds a node that has no invitation. The node that it contacted may not know yet that the cluster requires one.
     pub(super) fn add_uninvited_node(&mut self, join: &Join) -> Applied {
-        let is_known = self.nodes.values().any(|node| node.join_token == join.token && join.token != 0);
+        let is_known = self.joined_with(join.token).is_some();
         if self.peers.is_sealed() && !is_known {
             let why = "the cluster requires an invitation for new nodes; see `quorate node invite`";
             return Err(MetadataRefusal::Invalid(why.to_owned()));
@@ -123,7 +123,7 @@ impl MetadataState {
 
     pub(super) fn add_node(&mut self, join: &Join) -> Applied {
         let added = |row: &NodeRow| MetadataReply::NodeAdded { node: row.id, metadata_replica: row.metadata_replica };
-        if let Some(known) = self.nodes.values().find(|node| node.join_token == join.token && join.token != 0) {
+        if let Some(known) = self.joined_with(join.token) {
             // The first attempt was applied, but its response was lost.
             return Ok((added(known), Vec::new()));
         }
@@ -214,8 +214,9 @@ impl MetadataState {
         }
         let (reply, rows) = self.change_node(id, |node| NodeRow { leaving, ..node })?;
         let unpinned = self.unpin(|pin| leaving.is_some() && pin.nodes.contains(&id));
-        self.load(unpinned.clone());
-        Ok((reply, [rows, unpinned].concat()))
+        let released = [unpinned, self.without_healing_of(id)].concat();
+        self.load(released.clone());
+        Ok((reply, [rows, released].concat()))
     }
 
     /// Removes a node that has no replicas left.
@@ -229,7 +230,8 @@ impl MetadataState {
         }
         // Also remove its tombstones: a removed node is rejected by its peers, so it cannot report them done.
         let tombstones = self.tombstones_of(id).map(|tombstone| Row::TombstoneGone(tombstone.replica));
-        let rows: Vec<Row> = tombstones.chain([Row::NodeRetired(id)]).chain(self.without_key_of(id)).collect();
+        let rows = tombstones.chain([Row::NodeRetired(id)]).chain(self.without_key_of(id));
+        let rows: Vec<Row> = rows.chain(self.without_healing_of(id)).collect();
         self.load(rows.clone());
         Ok((MetadataReply::NodeForgotten, rows))
     }
@@ -260,13 +262,13 @@ impl MetadataState {
     pub fn loads(&self, live: &[NodeId]) -> Vec<NodeLoad> {
         let live: BTreeSet<NodeId> = live.iter().copied().collect();
         let load = |node: &NodeRow| {
-            let carried = self.carried.by(node.id);
+            let (carried, is_rebuilt) = (self.carried.by(node.id), self.healing.rebuilds.contains_key(&node.id));
             NodeLoad {
                 node: node.id,
                 rack: node.place.rack.as_ref().map(ToString::to_string),
-                live: live.contains(&node.id) && node.leaving != Some(Leaving::Dead),
+                live: live.contains(&node.id) && node.leaving != Some(Leaving::Dead) && !is_rebuilt,
                 takes_replicas: node.leaving.is_none(),
-                takes_more: node.leaving.is_none(),
+                takes_more: node.leaving.is_none() && !is_rebuilt,
                 takes_leaders: !node.drained && node.leaving.is_none(),
                 replicas: carried.replicas,
                 leaders: carried.leaders,

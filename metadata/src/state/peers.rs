@@ -143,7 +143,7 @@ impl MetadataState {
         (self.level() >= NODE_KEYS).then(|| Row::Peers(Arc::new(row)))
     }
 
-    fn changed_peers(&self, change: impl FnOnce(&mut PeersRow)) -> Row {
+    pub(super) fn changed_peers(&self, change: impl FnOnce(&mut PeersRow)) -> Row {
         let mut row = PeersRow::clone(&self.peers);
         row.revision += 1;
         change(&mut row);

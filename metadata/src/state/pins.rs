@@ -36,6 +36,14 @@ pub struct PinRow {
     factor_before: u32,
 }
 
+impl PinRow {
+    /// Returns this pin with node `new` in the place of node `old`.
+    pub(super) fn with_successor(&self, old: NodeId, new: NodeId) -> Self {
+        let renamed = |nodes: &[NodeId]| nodes.iter().map(|node| if *node == old { new } else { *node }).collect();
+        Self { nodes: renamed(&self.nodes), nodes_before: renamed(&self.nodes_before), ..*self }
+    }
+}
+
 /// The remaining changes to the nodes of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reassignment {

@@ -168,7 +168,7 @@ pub fn of_refusal(rejection: &MetadataRefusal) -> ApiError {
 
 pub(crate) fn of_execution(error: &ExecuteError) -> ApiError {
     let code = match error {
-        ExecuteError::NoLeader => ErrorCode::Unavailable,
+        ExecuteError::NoLeader | ExecuteError::Withdrawn => ErrorCode::Unavailable,
         ExecuteError::Unknown(_) => ErrorCode::Timeout,
     };
     ApiError::new(code, error.to_string())

@@ -18,7 +18,7 @@ use tokio::{
 };
 
 use crate::{
-    AnyReplica, Build, Member,
+    AnyReplica, Build, Healing, Member,
     budget::Budget,
     certificates::Certificates,
     health::{
@@ -50,6 +50,7 @@ pub struct Cluster {
     pub(crate) net: Dialer,
     directory: Arc<Directory>,
     build: Build,
+    healing: Arc<Healing>,
     identity: OnceLock<Identity>,
     /// Held while this node adopts an identity, so that it adopts only one.
     pub(crate) accepting: Mutex<()>,
@@ -68,7 +69,7 @@ pub struct Cluster {
 impl Cluster {
     /// Creates the state of a starting node. `identity` is `None` if it has not formed or joined a cluster yet.
     pub fn new(
-        config: NodeConfig,
+        (config, healing): (NodeConfig, Arc<Healing>),
         store: Arc<dyn KvStore>,
         net: Dialer,
         build: Build,
@@ -93,6 +94,7 @@ impl Cluster {
             net,
             directory,
             build,
+            healing,
             report_progress,
             identity: cell,
             accepting: Mutex::default(),
@@ -124,6 +126,11 @@ impl Cluster {
     /// Returns the configuration of this node.
     pub fn config(&self) -> &NodeConfig {
         &self.config
+    }
+
+    /// Returns the state of self-healing.
+    pub fn healing(&self) -> &Arc<Healing> {
+        &self.healing
     }
 
     /// Returns the peer addresses of the cluster's nodes.
@@ -198,6 +205,7 @@ impl Cluster {
             peer_details: PeerDetails::new(),
             clock,
             detector: FailureDetector::default(),
+            healing: self.healing.clone(),
             task_conditions: TaskConditions::default(),
             client_slots,
             certificates: self.certificates.clone(),

@@ -1,4 +1,4 @@
-//! The data directory: `lock`, `node.key`, `store/` (RocksDB), `replicas/`, `key-index/`, `admin.sock` and, if the
+//! The data directory: `lock`, `node.key`, `membership`, `store/` (RocksDB), `replicas/`, `key-index/`, `admin.sock` and, if the
 //! journal is enabled, `journal/`. Only one process can use it at a time.
 //!
 //! Each of the directories may be a mount point or a symbolic link. Entries with other names are ignored.
@@ -17,9 +17,9 @@ use rustix::fs::{FlockOperation, flock};
 
 use crate::advice;
 
-const STORE: &str = "store";
-const REPLICAS: &str = "replicas";
-const JOURNAL: &str = "journal";
+pub(crate) const STORE: &str = "store";
+pub(crate) const REPLICAS: &str = "replicas";
+pub(crate) const JOURNAL: &str = "journal";
 /// An empty file that marks the data as a copy of a running node's.
 const REJECTED_COPY: &str = "rejected-copy";
 /// The set-group-ID and sticky bits, which mark a directory that was prepared for sharing.
@@ -67,7 +67,7 @@ pub enum DataDirError {
     #[error(
         "{path}: {source}; {advice}",
         path = path.display(),
-        advice = advice::for_shortage(source, "the data directory must be a directory that this user can write to")
+        advice = advice::for_shortage(source, remedy(source))
     )]
     Io {
         /// The directory.
@@ -161,6 +161,30 @@ impl DataDir {
     #[must_use]
     pub fn replicas(&self) -> PathBuf {
         self.path.join(REPLICAS)
+    }
+}
+
+/// Checks that a directory is on another file system than its parent. An empty path requires nothing.
+///
+/// # Errors
+/// If it is not, or does not exist.
+pub fn check_mounted(path: &Path) -> Result<(), DataDirError> {
+    let [own, parent] = [path, &path.join("..")].map(|path| fs::metadata(path).ok().map(|found| found.dev()));
+    if path.as_os_str().is_empty() || own.is_some() && own != parent {
+        return Ok(());
+    }
+    Err(DataDirError::Io {
+        path: path.to_owned(),
+        source: io::Error::new(io::ErrorKind::NotConnected, "no file system is mounted there"),
+    })
+}
+
+/// Returns the remedy for an I/O error that is not a shortage.
+fn remedy(error: &io::Error) -> &'static str {
+    match error.kind() {
+        io::ErrorKind::NotConnected => "mount it, or correct required_mount",
+        io::ErrorKind::Unsupported => "use the build that wrote it",
+        _ => "the data directory must be a directory that this user can write to",
     }
 }
 
@@ -289,5 +313,17 @@ mod tests {
         };
         DataDir::open_syncing(&path, &mut sync).unwrap();
         assert_eq!(again, [path]);
+    }
+
+    #[test]
+    fn a_required_mount_is_neither_a_plain_directory_nor_missing() {
+        let plain = tempfile::tempdir().unwrap();
+        assert!(check_mounted(Path::new("/dev")).is_ok() && check_mounted(&plain.path().join("missing")).is_err());
+        assert!(
+            check_mounted(plain.path())
+                .unwrap_err()
+                .to_string()
+                .ends_with("mounted there; mount it, or correct required_mount")
+        );
     }
 }

@@ -90,6 +90,9 @@ async fn check(member: Arc<Member>, partition: PartitionId, index: u64) -> io::R
     // The journal comes last, so that it gets no more of these entries after it has been replaced.
     let rest = move || {
         let environment = member.replicas.environment();
+        if crate::rejoin::set_aside::exist(&member) {
+            return Ok(false);
+        }
         for (directory, is_removed) in unused {
             if has_log_files(&*environment.vfs, &directory)? {
                 if is_removed {

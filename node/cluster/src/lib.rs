@@ -11,6 +11,7 @@
 //! * `build.rs`: the versions that this build supports.
 //! * `secrets/`: the secrets for entering a cluster that requires authentication.
 //! * `bootstrap/`: forms or joins a cluster, before the node serves clients.
+//! * `rejoin/`: gives a node with corrupt data a new identity.
 //! * `registration.rs`: registers the node's addresses and key in the metadata, and tracks those of the other nodes.
 //! * `tasks.rs`: the list of background tasks.
 //!
@@ -32,6 +33,7 @@
 //! * `replicas/`: the tasks that reconcile `registry/` with the metadata and maintain the replicas.
 //! * `leadership/`: elections and leadership transfers for partitions.
 //! * `planner/`: replica placement, reassignments and metadata group membership. Its tasks run on the metadata leader.
+//! * `healing/`: the fitness of this node, and the rebuilding of other nodes' replicas. `disk_watch/` observes the storage for it.
 //! * `recovery.rs`: unsafe recovery of partitions that have lost a majority of their replicas.
 //! * `erasure.rs`: the check that no node has the records that compaction has removed.
 //! * `open_files.rs`: the open file limit of the process.
@@ -46,7 +48,9 @@ mod certificate_renewal;
 pub mod certificates;
 mod cluster;
 pub mod data_dir;
+pub mod disk_watch;
 mod erasure;
+mod healing;
 mod health;
 pub mod identity;
 mod leadership;
@@ -66,6 +70,7 @@ pub mod private_only;
 pub mod recovery;
 mod registration;
 mod registry;
+mod rejoin;
 pub(crate) mod replicas;
 mod secrets;
 mod tasks;
@@ -77,6 +82,7 @@ pub use bootstrap::{
 pub use build::Build;
 pub use cluster::Cluster;
 pub use erasure::Unerased;
+pub use health::fitness::{Healing, HealingCounters};
 pub use leadership::{on_request::Election, transfer::transfer_all_leadership};
 pub use member::Member;
 pub use metadata::{execute::ExecuteError, leader_ticks::LeaderTicks};
@@ -84,6 +90,7 @@ pub use peer_server::{ClientServices, PeerServer};
 pub use planner::system_topics::{replication_factor, set_leaving};
 pub use quorate_raft::every;
 pub use registry::{AnyReplica, Cleaner, CleanerTotals, Slot};
+pub use rejoin::Rejoiner;
 pub use replicas::open_transactions::HeldPartition;
 pub use secrets::secret_file::SecretFileError;
 pub use tasks::start_all;

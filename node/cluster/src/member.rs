@@ -19,6 +19,7 @@ use tokio::{
 };
 
 use crate::{
+    Healing,
     budget::Budget,
     certificates::Certificates,
     health::{
@@ -73,6 +74,8 @@ pub struct Member {
     pub clock: Arc<SharedClock>,
     /// The failure detector for the other nodes.
     pub detector: FailureDetector,
+    /// The fitness of all nodes.
+    pub healing: Arc<Healing>,
     /// The free space on the disk that holds the logs.
     pub space: DiskSpace,
     /// The conditions that background tasks have set.
@@ -159,9 +162,14 @@ impl Member {
         nodes
     }
 
-    /// Returns the live nodes, except those that have just stopped responding. New partitions prefer these nodes: a
-    /// partition that starts on a dead node has no leader until that node returns.
+    /// Returns the live nodes, except those that have just stopped responding or are unfit. New partitions prefer these
+    /// nodes: a partition that starts on a dead node has no leader until that node returns.
     pub fn responsive_nodes(&self) -> Vec<NodeId> {
+        self.fittest(self.reachable_nodes())
+    }
+
+    /// Returns the live nodes, except those that have just stopped responding.
+    pub fn reachable_nodes(&self) -> Vec<NodeId> {
         let (mut nodes, now) = (self.live_nodes(), Instant::now());
         nodes.retain(|node| !self.detector.misses(*node, now));
         nodes
@@ -184,7 +192,7 @@ impl Member {
             let count = nodes.len();
             nodes.retain(|node| !self.detector.misses(*node, now));
             if nodes.len() == count || now >= began + MISSED_WAIT {
-                return nodes;
+                return self.fittest(nodes);
             }
             tokio::time::sleep(MISSED_POLL_INTERVAL).await;
         }

@@ -11,18 +11,20 @@
 //! | `require_authentication` | **metadata leader** | once, if formed with a secret: level, required authentication |
 //! | `ping_peers`, `compare_clocks` | every node | only local health state |
 //! | `poll_peers` | every node | local health state; stops the node if it was removed or displaced |
+//! | `assess_fitness` | every node | its fitness; gives up its clients and leaderships while its storage does not work |
+//! | `keep_membership`, `report_set_aside` | every node | the file from which it can rejoin; a condition |
 //! | `reconcile` | every node | creates, recovers and deletes its own replicas; initializes new Raft groups |
 //! | `delete_old_records` | every node | seals old segments; as leader: log start (*trim*), producers (*expiry*) |
 //! | `compact_partitions` | partition leaders | the records of compacted topics (*passes*) |
 //! | `keep_key_indexes` | every node | the key indexes of its own replicas |
-//! | `watch_space`, `restart_after_shortages` | every node | restarts its own replicas |
+//! | `watch_space`, `restart_replicas` | every node | restarts its own replicas |
 //! | `repair_damage` | every node | repairs the files of its own replicas |
 //! | `forget_tombstones` | every node | the tombstones of its own deleted replicas |
 //! | `remove_orphan_learners` | partition leaders | learners that belong to no reassignment |
 //! | `write_committed_marks` | every node | its marks and trimmed segments; stops a build too old for the metadata |
 //! | `elect_leaders` | every node | the leaders of its partitions |
-//! | `balance_leadership` | every node | the leaders of its partitions, and of the metadata if drained or leaving |
-//! | `plan_moves`, `drive_moves` | **metadata leader** | reassignments, removals, metadata level, internal topics |
+//! | `balance_leadership` | every node | the leaders of its partitions, and of the metadata if drained, leaving or unfit |
+//! | `plan_moves`, `drive_moves` | **metadata leader** | reassignments, rebuilds, removals, metadata level, internal topics |
 //! | `keep_certificate`, `keep_client_authorities` | every node | its server certificate, and the trusted client CAs |
 //! | `keep_authority` | **metadata leader** | the cluster's certificate authority, once |
 //! | `require_mutual_tls` | **metadata leader** | requires mutual TLS between nodes |
@@ -36,12 +38,14 @@ use crate::{
     Cluster, Member,
     bootstrap::{forming, initial_auth},
     certificate_renewal,
+    healing::monitor::assess_fitness,
     leadership::{balance, elections},
     monitor::{clock_check, pings, polling},
     peer_keys::tls_migration,
     peer_search,
     planner::{mover, mutual_tls, plan, voters},
     registration,
+    rejoin::{membership, set_aside},
     replicas::{compaction, key_indexes, maintenance, orphan_learners, reconciler, restarts, tombstones},
 };
 
@@ -57,19 +61,22 @@ pub fn start_all(tasks: &mut JoinSet<()>, cluster: &Arc<Cluster>, member: &Arc<M
     tasks.spawn(pings::ping_peers(member.clone()));
     tasks.spawn(polling::poll_peers(member.clone()));
     tasks.spawn(clock_check::compare_clocks(member.clone()));
+    tasks.spawn(assess_fitness(member.clone()));
+    tasks.spawn(membership::keep_membership(member.clone()));
+    tasks.spawn(set_aside::report_set_aside(member.clone()));
     tasks.spawn(reconciler::reconcile(member.clone()));
     tasks.spawn(maintenance::delete_old_records(member.clone()));
     tasks.spawn(compaction::compact_partitions(member.clone()));
     tasks.spawn(key_indexes::keep_key_indexes(member.clone()));
     tasks.spawn(maintenance::watch_space(member.clone()));
-    tasks.spawn(restarts::restart_after_shortages(member.clone()));
+    tasks.spawn(restarts::restart_replicas(member.clone()));
     tasks.spawn(maintenance::repair_damage(member.clone()));
     tasks.spawn(tombstones::forget_tombstones(member.clone()));
     tasks.spawn(orphan_learners::remove_orphan_learners(member.clone()));
     tasks.spawn(maintenance::write_committed_marks(member.clone()));
     tasks.spawn(elections::elect_leaders(member.clone()));
     tasks.spawn(balance::balance_leadership(member.clone()));
-    tasks.spawn(plan::plan_moves(member.clone()));
+    tasks.spawn(plan::plan_moves(cluster.clone(), member.clone()));
     tasks.spawn(mover::drive_moves(member.clone()));
     tasks.spawn(voters::keep_metadata_voters(member.clone()));
     tasks.spawn(mutual_tls::require_mutual_tls(member.clone()));

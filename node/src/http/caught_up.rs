@@ -6,8 +6,8 @@
 //! majority for the next restart to break.
 //!
 //! A node that has lost its disk returns with a new ID and no replicas, so nothing lags. It counts as caught up once
-//! the previous node at its address has been removed from the cluster, which means that the replicas of that node have
-//! been rebuilt. Neither the removal nor the rebuild depends on readiness.
+//! the previous node at its address has been removed from the cluster, or its replicas have been rebuilt
+//! automatically. Neither the removal nor the rebuild depends on readiness.
 
 use std::{
     collections::BTreeMap,
@@ -56,7 +56,10 @@ pub(super) fn missing(member: &Member) -> Option<String> {
 /// Returns the remaining step for removing a previous node with the same address as `node`, if there is one.
 fn predecessor_remains(state: &MetadataState, node: NodeId) -> Option<String> {
     let address = &state.node(node)?.place.peer_address;
-    let predecessor = state.nodes().find(|row| row.id != node && row.place.peer_address == *address)?;
+    let is_rebuilt =
+        |old: NodeId| state.healing().rebuilds.contains_key(&old) && !state.is_shunned(old) && !state.carries(old);
+    let predecessor =
+        state.nodes().find(|row| row.id != node && row.place.peer_address == *address && !is_rebuilt(row.id))?;
     let old = predecessor.id;
     let next = if predecessor.leaving == Some(Leaving::Dead) {
         "`quorate cluster tasks` shows the progress".to_owned()

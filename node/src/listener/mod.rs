@@ -96,8 +96,11 @@ pub(super) async fn receive(
 }
 
 async fn serve_and_log(session: ClientSession, stream: Stream) {
-    if let Err(error) = connection(session, stream).await {
-        log::rejected_client(&error);
+    let healing = session.broker.cluster.healing().clone();
+    tokio::select! {
+        ended = connection(session, stream) => ended.unwrap_or_else(|error| log::rejected_client(&error)),
+        // Every client retries its open requests after a disconnect, and looks for the new leaders.
+        () = healing.withdrawal() => {}
     }
 }
 
@@ -145,7 +148,10 @@ async fn dispatch(
         if !session.has_slot {
             return Err(HandshakeError::TooManyConnections);
         }
-        quorate_node_kafka::serve(session, stream, first).await;
+        // The protocol has no error with which a node could send a client elsewhere for its metadata.
+        if !session.broker.cluster.healing().is_withdrawn() {
+            quorate_node_kafka::serve(session, stream, first).await;
+        }
         return Ok(());
     }
     let (reader, writer) = split(stream);

@@ -81,11 +81,13 @@ pub(crate) fn check<E>(
         | Call::AllocateProducerId {} => require(Requirement::Known),
         Call::Coordinate { request } => check_group(&request.request, require),
         Call::Conditions {} => require(Requirement::Cluster(ClusterRight::Monitor)),
-        Call::Archive { request: quorate_protocol::ArchiveRequest::Status } => {
+        Call::Archive { request: quorate_protocol::ArchiveRequest::Status }
+        | Call::Healing { request: quorate_protocol::HealingRequest::Status } => {
             require(Requirement::Cluster(ClusterRight::Monitor))
         }
         Call::Drain { .. }
         | Call::Archive { .. }
+        | Call::Healing { .. }
         | Call::RestoreTopic { .. }
         | Call::AddNode { .. }
         | Call::RemoveNode { .. }
@@ -159,7 +161,7 @@ macro_rules! with_all_calls {
             ReleaseProducer FetchAny Security Authority Certificate ChangeAuthority
             CreateTopicWithOptions AlterTopicWithOptions TopicOptions FetchSparse Compact CompactionInfo Erasure
             TransactionsTopic CoordinateTransaction ProduceInTransaction CommitInTransaction FetchUncommitted PartitionTransactions
-            PendingOffsets ReadKey ProduceIf KeyIndex Archive RestoreTopic)
+            PendingOffsets ReadKey ProduceIf KeyIndex Archive RestoreTopic Healing)
     };
 }
 

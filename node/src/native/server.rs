@@ -29,13 +29,13 @@ use quorate_protocol::{
     AuthorityInfo, CertificateInfo, ClientProtocol, ClusterInfo, CompactionInfo, CompactionRequest, CompactionTicket,
     Condition, ConditionalProduce, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest,
     ErasureInfo, ErasureRequest, FREE_FORM_GROUPS_SINCE, FetchAnyRequest, FetchAnyResponse, FetchRequest,
-    FetchResponse, GroupResponse, InTransaction, Isolation, KeyIndexInfo, KeyRequest, KeyResponse, OffsetsRequest,
-    OffsetsResponse, OutlookInfo, PartitionCountRequest, PartitionTransactions, PendingOffsetsRequest, ProduceRequest,
-    ProduceResponse, QuorateApi, QuorateApiRequest, QuorateApiResponse, RecoverRequest, ReleaseRequest,
-    RemoveNodeRequest, RestoreTopicRequest, RestoredTopic, SecurityRequest, SecurityResponse, SparseFetchResponse,
-    TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest,
-    TopicsRequest, TopicsResponse, TransactionOffsets, TransactionRequest, TransactionResponse, TrimRequest,
-    TrimResponse, WithOptions,
+    FetchResponse, GroupResponse, HealingRequest, HealingStatus, InTransaction, Isolation, KeyIndexInfo, KeyRequest,
+    KeyResponse, OffsetsRequest, OffsetsResponse, OutlookInfo, PartitionCountRequest, PartitionTransactions,
+    PendingOffsetsRequest, ProduceRequest, ProduceResponse, QuorateApi, QuorateApiRequest, QuorateApiResponse,
+    RecoverRequest, ReleaseRequest, RemoveNodeRequest, RestoreTopicRequest, RestoredTopic, SecurityRequest,
+    SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest,
+    TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse, TransactionOffsets,
+    TransactionRequest, TransactionResponse, TrimRequest, TrimResponse, WithOptions,
 };
 use tarpc::{
     context::Context,
@@ -314,6 +314,10 @@ impl QuorateApi for Server {
     async fn archive(self, context: Context, request: ArchiveRequest) -> Result<ArchiveStatus, ApiError> {
         let (session, deadline) = (&self.session, work_until(context.deadline));
         Box::pin(session.broker.archive.administer(session.member()?, &session.access, request, deadline)).await
+    }
+
+    async fn healing(self, context: Context, request: HealingRequest) -> Result<HealingStatus, ApiError> {
+        admin::healing(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
     }
 
     async fn restore_topic(self, context: Context, request: RestoreTopicRequest) -> Result<RestoredTopic, ApiError> {

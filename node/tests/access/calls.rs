@@ -273,6 +273,7 @@ fn on_the_cluster(place: &Targets) -> Vec<Sample> {
         Call::RemoveNode { request: RemoveNodeRequest { node, departure: None } },
         Call::Rebalance {},
         Call::Archive { request: quorate_protocol::ArchiveRequest::Now },
+        Call::Healing { request: quorate_protocol::HealingRequest::Resume },
         Call::RestoreTopic {
             request: quorate_protocol::RestoreTopicRequest::new(TopicName::parse("shop/orders").unwrap()),
         },

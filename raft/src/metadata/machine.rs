@@ -305,6 +305,7 @@ fn put_row(batch: KvBatch, row: &Row) -> Result<KvBatch, KvError> {
             return Ok(batch.delete(level_7_key(b'o', topic.0)));
         }
         Row::TopicOptions { topic, .. } => level_7_key(b'o', topic.0),
+        Row::Healing(_) => level_7_key(b'h', 0),
         Row::Archive(_) => level_7_key(b'a', 0),
         Row::Restore(row) => level_7_key(b'r', row.topic.0),
         Row::RestoreGone(topic) => return Ok(batch.delete(level_7_key(b'r', topic.0))),

@@ -70,7 +70,7 @@ pub struct MetadataReplica {
     record: ReplicaRecord,
 }
 
-/// One incarnation of the replica: if it stopped for lack of disk space or open files, it is started again. Earlier
+/// One incarnation of the replica: if a storage error has stopped it, it is started again. Earlier
 /// incarnations are kept, stopped, since there may still be references to them.
 #[derive(Debug)]
 struct Life {
@@ -92,16 +92,8 @@ impl MetadataReplica {
         Ok(Self { life, machine, clock, environment, record })
     }
 
-    /// Starts the replica again from its log, if it stopped for lack of disk space or open files; returns whether it
-    /// did. One call of this or [`restart`](Self::restart) at a time. The metadata can be read meanwhile.
-    ///
-    /// # Errors
-    /// See [`ReplicaOpenError`]; it may be tried again.
-    pub async fn revive(&self) -> Result<bool, ReplicaOpenError> {
-        if self.raft().status().storage_full { self.restart().await } else { Ok(false) }
-    }
-
-    /// Starts a stopped replica again from its log, whatever stopped it; returns whether it did.
+    /// Starts a stopped replica again from its log, whatever stopped it; returns whether it did. One call at a time. The
+    /// metadata can be read meanwhile.
     ///
     /// # Errors
     /// See [`ReplicaOpenError`]; it may be tried again.

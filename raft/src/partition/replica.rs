@@ -211,6 +211,7 @@ impl PartitionReplica {
         machine.tell(environment.changes.of(record.replica));
         let applied = (opened.committed, opened.committed_membership());
         let store = LogStore::new(opened, Some(machine.clone()), environment.catch_up.clone());
+        crate::open::write_first_entry(&store, record).await?;
         let state_machine = StateMachine::new(Machine::Partition(machine.clone()), store.clone(), applied);
         let raft = RaftReplica::start(environment, record, store, state_machine).await?;
         let (clock, cold_reads) = (environment.clock.clone(), environment.cold_reads.clone());

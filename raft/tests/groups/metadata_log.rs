@@ -130,7 +130,7 @@ async fn a_replica_that_found_no_room_goes_on_when_there_is_some() {
     let metadata = cluster.metadata(victim);
     // Watchers of the metadata must not notice the restart.
     let mut applied_end = metadata.applied_end();
-    assert!(!metadata.revive().await.unwrap(), "it runs");
+    assert!(!metadata.restart().await.unwrap(), "it runs");
     for _ in 0..2 {
         cluster.disk(victim).set_capacity(Some(cluster.disk(victim).bytes_used()));
         eventually("a failure", async || {
@@ -139,7 +139,7 @@ async fn a_replica_that_found_no_room_goes_on_when_there_is_some() {
         })
         .await;
         cluster.disk(victim).set_capacity(None);
-        eventually("a replica that runs", async || metadata.revive().await.unwrap().then_some(())).await;
+        eventually("a replica that runs", async || metadata.restart().await.unwrap().then_some(())).await;
         assert_eq!(metadata.raft().status().failure, None);
         let last = register(&cluster, leads, leads).await.1;
         tokio::time::timeout(WAIT_TIMEOUT, applied_end.wait_for(|end| *end > last)).await.unwrap().unwrap();

@@ -15,6 +15,7 @@ mod dial;
 mod error;
 mod fetch;
 mod handshake;
+mod healing;
 mod health;
 mod idempotency;
 mod key_streams;
@@ -62,6 +63,7 @@ pub use handshake::{
     FREE_FORM_GROUPS_SINCE, HandshakeError, Hello, KEYS_SINCE, LOGINS_SINCE, QUOTAS_SINCE, TIME_LOOKUPS_SINCE,
     VERSION_MAX, VERSION_MIN, Verdict, accept_client, answer_hello, connect_client, hear_hello,
 };
+pub use healing::{HEALING_SINCE, HealingRequest, HealingStatus, NodeHealing};
 pub use health::Problem;
 pub use idempotency::{is_key, stamp_of_key};
 pub use key_streams::{ConditionalProduce, KEY_STREAMS_SINCE, KeyIndexInfo, KeyRequest, KeyResponse};

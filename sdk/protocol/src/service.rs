@@ -13,12 +13,12 @@ use crate::{
     AuthorityInfo, CertificateInfo, ClusterInfo, CompactionInfo, CompactionRequest, CompactionTicket, Condition,
     ConditionalProduce, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureInfo,
     ErasureRequest, ErrorCode, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse,
-    InTransaction, KeyIndexInfo, KeyRequest, KeyResponse, OffsetsRequest, OffsetsResponse, OutlookInfo,
-    PartitionCountRequest, PartitionTransactions, PendingOffsetsRequest, ProduceRequest, ProduceResponse,
-    RecoverRequest, ReleaseRequest, RemoveNodeRequest, RestoreTopicRequest, RestoredTopic, SecurityRequest,
-    SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest,
-    TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse, TransactionOffsets,
-    TransactionRequest, TransactionResponse, TrimRequest, TrimResponse, WithOptions,
+    HealingRequest, HealingStatus, InTransaction, KeyIndexInfo, KeyRequest, KeyResponse, OffsetsRequest,
+    OffsetsResponse, OutlookInfo, PartitionCountRequest, PartitionTransactions, PendingOffsetsRequest, ProduceRequest,
+    ProduceResponse, RecoverRequest, ReleaseRequest, RemoveNodeRequest, RestoreTopicRequest, RestoredTopic,
+    SecurityRequest, SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest, TopicInfo,
+    TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse,
+    TransactionOffsets, TransactionRequest, TransactionResponse, TrimRequest, TrimResponse, WithOptions,
 };
 
 /// Writes the trait that nodes implement, and the tarpc service that hands all calls to it.
@@ -299,6 +299,11 @@ service! {
         fn restore_topic(_api, _context, request: RestoreTopicRequest) -> RestoredTopic {
             drop(request);
             Err(no_archive())
+        }
+        /// Since version 17: pauses or resumes self-healing, and returns its status.
+        fn healing(_api, _context, request: HealingRequest) -> HealingStatus {
+            _ = request;
+            Err(ApiError::new(crate::ErrorCode::NotUpgraded, "this node does not support self-healing"))
         }
     }
 }

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quorate_cluster_config::NodeConfig;
+use quorate_cluster_config::{ExtendedConfig, NodeConfig};
 use quorate_faulty_vfs::{Disk, PowerCut};
 use quorate_node::{
     Build, DataDirError, Expulsion, MemoryStore, Node, NodeError, OpenArchive, OpenStore, Seams, runtime_builder,
@@ -49,6 +49,8 @@ pub struct TestNode {
     pub build: Build,
     /// The size of a region of its journal.
     pub journal_region_bytes: u64,
+    /// Its further settings.
+    pub extended: ExtendedConfig,
     running: Option<Running>,
 }
 
@@ -122,6 +124,7 @@ impl TestNode {
             archive,
             build,
             journal_region_bytes: JOURNAL_REGION_BYTES,
+            extended: ExtendedConfig::default(),
             running: None,
         }
     }
@@ -147,6 +150,7 @@ impl TestNode {
         };
         let (stop, (report, phase)) = (Arc::new(Notify::new()), watch::channel(Phase::Starting));
         let (stopped, own_interface) = (Arc::clone(&stop), interface.clone());
+        let config = (config, self.extended.clone());
         runtime.spawn(async move {
             let ended = serve(config, seams, &stopped, &report).await;
             own_interface.shut_down();
@@ -201,7 +205,12 @@ impl TestNode {
 }
 
 /// Does what the `main` function of `quorate-node` does.
-async fn serve(config: NodeConfig, seams: Seams, stop: &Notify, phase: &watch::Sender<Phase>) -> Result<(), String> {
+async fn serve(
+    config: (NodeConfig, ExtendedConfig),
+    seams: Seams,
+    stop: &Notify,
+    phase: &watch::Sender<Phase>,
+) -> Result<(), String> {
     let node = tokio::select! {
         node = start(config, seams) => node.map_err(|error| error.to_string())?,
         () = stop.notified() => return Ok(()),
@@ -219,10 +228,10 @@ async fn serve(config: NodeConfig, seams: Seams, stop: &Notify, phase: &watch::S
     }
 }
 
-async fn start(config: NodeConfig, seams: Seams) -> Result<Node, NodeError> {
+async fn start((config, extended): (NodeConfig, ExtendedConfig), seams: Seams) -> Result<Node, NodeError> {
     let began = Instant::now();
     loop {
-        match Node::start(config.clone(), seams.clone()).await {
+        match Node::start_extended(config.clone(), seams.clone(), extended.clone()).await {
             // The killed node may still hold its directory or port.
             Err(NodeError::DataDir(DataDirError::InUse { .. }) | NodeError::Listen { .. })
                 if began.elapsed() < RELEASED_WITHIN =>

@@ -7,7 +7,14 @@ use utoipa::ToSchema;
 use crate::count;
 
 /// Condition kinds under which a node rejects writes. The summary must then not report all partitions as writable.
-const BLOCKS_WRITES: [&str; 4] = ["disk_full", "metadata_stopped", "all_replicas_failed", "client_connections_full"];
+const BLOCKS_WRITES: [&str; 6] = [
+    "disk_full",
+    "disk_stalled",
+    "storage_failed",
+    "metadata_stopped",
+    "all_replicas_failed",
+    "client_connections_full",
+];
 
 /// The health of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
@@ -185,7 +192,7 @@ impl Trouble {
             Problem::FailedReplicas { .. } => (
                 "the other replicas continue to run, and most failed replicas are repaired or replaced automatically"
                     .to_owned(),
-                "check the reason for the failure, and restart the node after fixing the cause",
+                "check the reason for the failure, and fix its cause",
                 "quorate topic describe TOPIC".to_owned(),
             ),
         };

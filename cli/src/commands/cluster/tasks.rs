@@ -6,7 +6,9 @@ use bytesize::ByteSize;
 use clap::Args;
 use quorate::Tasks;
 use quorate_views::TasksView;
+use serde::Serialize;
 
+use super::healing::HealingView;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::output::{Columns, View, count};
@@ -14,7 +16,7 @@ use crate::progress::follow;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Shows the background operations of the cluster: replica reassignments, node removals and rebalancing. They resume \
+Shows the background operations of the cluster: replica reassignments, node removals, rebalancing and self-healing. They resume \
 automatically after node failures.
 
 Reassignments of topics on which you have no permission are not shown.
@@ -35,7 +37,26 @@ pub(crate) async fn run(context: &Context, args: TasksArgs) -> Result<(), Failur
         follow(context, &client, Duration::MAX, |tasks, _| idle(tasks)).await?;
     }
     let tasks = context.renewed().within("fetching the tasks", client.tasks()).await?;
-    context.show(&TasksView::new(&tasks))
+    let healing = HealingView::if_available(&context.renewed(), &client).await?;
+    context.show(&AllTasks { tasks: TasksView::new(&tasks), healing })
+}
+
+#[derive(Serialize)]
+struct AllTasks {
+    #[serde(flatten)]
+    tasks: TasksView,
+    #[serde(skip_serializing_if = "HealingView::is_empty")]
+    healing: HealingView,
+}
+
+impl View for AllTasks {
+    fn text(&self) -> String {
+        if self.healing.is_empty() {
+            self.tasks.text()
+        } else {
+            format!("{}\n{}", self.healing.text(), self.tasks.text())
+        }
+    }
 }
 
 impl View for TasksView {

@@ -10,11 +10,13 @@ mod topics;
 use std::sync::Arc;
 
 use quorate_cluster_config::{NodeId, ProducerId, limits};
-use quorate_metadata::{Leaving, MetadataCommand, MetadataRefusal, MetadataReply, MoveRow, MoveStep};
+use quorate_metadata::{HealingChange, Leaving, MetadataCommand, MetadataRefusal, MetadataReply, MoveRow, MoveStep};
 use quorate_node_cluster::{Member, invite, metadata::audited_command::with_audit_record, set_leaving};
 use quorate_protocol::{
-    AddNodeRequest, ApiError, DeleteTopicRequest, Departure, DrainRequest, ErrorCode, RemoveNodeRequest,
+    AddNodeRequest, ApiError, DeleteTopicRequest, Departure, DrainRequest, ErrorCode, HealingRequest, HealingStatus,
+    RemoveNodeRequest,
 };
+use quorate_raft::WallClock;
 use tokio::time::Instant;
 
 use crate::{
@@ -50,6 +52,26 @@ pub async fn drain(
     Ok(execute(member, access, command, deadline).await?.1)
 }
 
+/// Pauses or resumes self-healing, and returns its status.
+pub async fn healing(
+    member: &Arc<Member>,
+    access: &Access,
+    request: HealingRequest,
+    deadline: Instant,
+) -> Result<HealingStatus, ApiError> {
+    let until_ms = match request {
+        HealingRequest::Pause(time) => {
+            Some(member.clock.now_ms().saturating_add(i64::try_from(time.as_millis()).unwrap_or(i64::MAX)))
+        }
+        HealingRequest::Resume => None,
+        _ => return member.wait_for_metadata(0).await.map(|()| member.healing_status()),
+    };
+    member.metadata.state().allows_healing().map_err(|not_yet| errors::below_level(&not_yet))?;
+    let (_, index) = execute(member, access, MetadataCommand::Heal(HealingChange::Pause(until_ms)), deadline).await?;
+    member.metadata.wait_applied(index, limits::METADATA_WAIT_MAX).await;
+    Ok(member.healing_status())
+}
+
 /// Starts to balance replicas across the nodes, including those of pinned partitions. Returns the metadata index of
 /// the change.
 pub async fn rebalance(member: &Arc<Member>, access: &Access, deadline: Instant) -> Result<u64, ApiError> {
@@ -64,7 +86,9 @@ pub async fn rebalance(member: &Arc<Member>, access: &Access, deadline: Instant)
 pub async fn cancel_moves(member: &Arc<Member>, access: &Access, deadline: Instant) -> Result<u32, ApiError> {
     execute(member, access, MetadataCommand::SetEvening { evening: false }, deadline).await?;
     let state = member.metadata.state();
-    let stays = |node: NodeId| state.node(node).is_some_and(|row| row.leaving.is_none());
+    let stays = |node: NodeId| {
+        state.node(node).is_some_and(|row| row.leaving.is_none()) && !state.healing().rebuilds.contains_key(&node)
+    };
     // The replacement of a replica on the same node is required.
     let is_balancing =
         |row: &&MoveRow| row.add.zip(row.drop).is_some_and(|(add, drop)| stays(drop.node) && add.node != drop.node);

@@ -45,7 +45,7 @@ impl ArchiveService {
     }
 
     pub(super) async fn cut(self: &Arc<Self>, member: &Arc<Member>) -> Result<ClusterCut, String> {
-        let (nodes, id, before) = (member.responsive_nodes(), rand::random(), member.metadata.state());
+        let (nodes, id, before) = (member.reachable_nodes(), rand::random(), member.metadata.state());
         let has_transactions = partition_count(&before, &TopicName::transactions()) > 0;
         let holders = if has_transactions { &nodes[..] } else { &[] };
         let holding = self.ask_all(member, holders, Request::Hold(id)).await;

@@ -170,7 +170,7 @@ impl Cluster {
     }
 
     /// Executes a command that adds a node to the cluster, and returns the assigned IDs.
-    pub(super) async fn add(&self, command: &MetadataCommand) -> Result<Joined, PeerFailure> {
+    pub(crate) async fn add(&self, command: &MetadataCommand) -> Result<Joined, PeerFailure> {
         let member = self.member().ok_or(PeerFailure::NotReady)?;
         // The request comes from the joining node, so there is no client to record.
         let command = audited_command::with_audit_record(member, (None, String::new()), command.clone());

@@ -192,6 +192,17 @@ impl FailureDetector {
         !quorums.is_empty() && quorums.iter().all(majority)
     }
 
+    /// Returns a suspect that another node can reach, if this node has at least as many broken links as that one. Both ends of a
+    /// single broken link therefore get a result.
+    pub(crate) fn cut_off_from(&self) -> Option<NodeId> {
+        let (ours, peers) = (self.suspects(), self.peers());
+        let witnesses: Vec<&Peer> =
+            peers.iter().filter(|(node, _)| !ours.contains(node)).map(|(_, peer)| peer).collect();
+        let agreeing = |node: &NodeId| (*node, witnesses.iter().filter(|peer| peer.suspects.contains(node)).count());
+        let running: Vec<_> = ours.iter().map(agreeing).filter(|(_, agreeing)| *agreeing < witnesses.len()).collect();
+        running.iter().find(|(_, agreeing)| *agreeing < running.len()).map(|(node, _)| *node)
+    }
+
     /// Returns true if `node` is another node of the cluster. Removed nodes are not.
     pub(crate) fn knows(&self, node: NodeId) -> bool {
         self.peers().contains_key(&node)

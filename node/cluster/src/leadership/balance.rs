@@ -1,12 +1,12 @@
 //! Balances leadership: each node transfers the leadership of partitions that another node should lead, a few at a
 //! time.
 //!
-//! The preferred leader of a partition is a pure function of the metadata and the set of live nodes
-//! ([`prefer_leaders`]), so nodes with the same view agree without exchanging messages. Only a drained or leaving node
+//! The preferred leader of a partition is a pure function of the metadata and the set of fit nodes
+//! ([`prefer_leaders`]), so nodes with the same view agree without exchanging messages. Only a drained, leaving or unfit node
 //! transfers leadership without waiting for a stable cluster.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, VecDeque},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -18,11 +18,14 @@ use quorate_protocol::ReplicaRole;
 use quorate_raft::{PartitionReplica, every};
 
 use super::transfer::{LAG_MAX, Resignation, STILL_LEADS};
-use crate::{Member, peers::ReplicaStatus};
+use crate::{
+    Member,
+    peers::{Fitness, ReplicaStatus},
+};
 
 /// The interval of the loop.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The time for which the set of live nodes and the metadata must be unchanged before leadership is balanced.
+/// The time for which the nodes that may lead must be unchanged before leadership is balanced.
 const STABLE_FOR: Duration = Duration::from_secs(5);
 /// The minimum time that a node leads a partition before it transfers leadership for balance. Otherwise nodes with
 /// different views could pass it back and forth indefinitely.
@@ -31,12 +34,17 @@ const HELD_MIN: Duration = Duration::from_secs(10);
 const TRANSFERS_AT_ONCE: usize = 2;
 const REPLICAS_PER_TRANSFER: usize = 100;
 
-/// The live nodes and the end of the applied metadata. The cluster is stable while both are unchanged.
-type Outlook = (BTreeSet<NodeId>, u64);
+/// The number of iterations for which a new topic is left out of the balance. Short-lived topics would keep changing the preferred
+/// leaders of the others.
+const YOUNG_FOR: usize = 10;
+
+/// The inputs of the preferred leaders: the nodes that may lead, the end of the applied metadata, and the first log index of the
+/// topics that are left out.
+type Outlook = (Vec<NodeId>, u64, u64);
 
 /// Transfers the leadership of partitions that other nodes should lead, until this node stops.
 pub(crate) async fn balance_leadership(member: Arc<Member>) {
-    let mut seen: Option<(Outlook, Instant)> = None;
+    let (mut seen, mut applied_ends) = ((Vec::new(), Instant::now()), VecDeque::new());
     let mut preferred_before: Option<(Outlook, BTreeMap<PartitionId, NodeId>)> = None;
     let mut led_since: BTreeMap<ReplicaId, Instant> = BTreeMap::new();
     let mut resignation: Option<Resignation> = None;
@@ -44,12 +52,15 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
     let mut ticks = every(INTERVAL);
     loop {
         ticks.tick().await;
-        let outlook = (member.live_nodes().into_iter().collect(), *member.metadata.applied_end().borrow());
-        let since = match seen.take() {
-            Some((before, since)) if before == outlook => since,
-            _ => Instant::now(),
-        };
-        seen = Some((outlook.clone(), since));
+        let (applied_end, state) = (*member.metadata.applied_end().borrow(), member.metadata.state());
+        let loads = state.loads(&member.fittest(member.live_nodes()));
+        let eligible: Vec<NodeId> =
+            loads.iter().filter(|load| load.live && load.takes_leaders).map(|load| load.node).collect();
+        if seen.0 != eligible {
+            seen = (eligible.clone(), Instant::now());
+        }
+        applied_ends.push_front(applied_end);
+        applied_ends.truncate(YOUNG_FOR);
         // The statuses are the same allocation while nothing changes, so an idle node visits no replica.
         let statuses = member.replicas.statuses();
         let led = || statuses.iter().filter(|status| status.role == ReplicaRole::Leader);
@@ -57,30 +68,39 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
             let since_when = |replica: ReplicaId| led_since.get(&replica).copied().unwrap_or_else(Instant::now);
             led_since = led().map(|status| (status.replica, since_when(status.replica))).collect();
         }
-        let state = member.metadata.state();
         let Some(us) = state.node(member.identity.node) else { continue };
-        let to_lead_nothing = us.drained || us.leaving.is_some();
+        // A node whose storage does not work cannot wait for transfers: see `healing/monitor.rs`.
+        let is_unfit = (Fitness::Slow..=Fitness::Full).contains(&member.healing.fitness());
+        #[cfg(feature = "planted-bugs")]
+        if is_unfit && quorate_planted_bugs::PlantedBug::UnfitLeaderStays.is_planted() {
+            continue;
+        }
+        let to_lead_nothing = us.drained || us.leaving.is_some() || is_unfit;
+        if !us.drained {
+            member.task_conditions.set(STILL_LEADS, None);
+        }
         if !to_lead_nothing {
             resignation = None;
-            member.task_conditions.set(STILL_LEADS, None);
-            if since.elapsed() < STABLE_FOR {
+            if seen.1.elapsed() < STABLE_FOR {
                 continue;
             }
         }
+        let young_from = applied_ends.back().copied().filter(|_| !to_lead_nothing).unwrap_or(applied_end);
+        let outlook = (eligible, applied_end, young_from);
         let preferred = match preferred_before.take() {
             Some((before, preferred)) if before == outlook => preferred,
-            _ => prefer(&member).await,
+            _ => prefer(&member, young_from).await,
         };
         if to_lead_nothing {
-            resignation
-                .get_or_insert_default()
-                .advance(&member, us.drained, &member.replicas.leading(), &preferred)
-                .await;
+            resignation.get_or_insert_default().advance(&member, us, &member.replicas.leading(), &preferred).await;
             preferred_before = Some((outlook, preferred));
             continue;
         }
         let is_due = |status: &&ReplicaStatus| {
-            preferred.get(&status.partition) != Some(&us.id)
+            preferred
+                .get(&status.partition)
+                .is_some_and(|node| *node != us.id && member.fitness_of(*node) == Fitness::Fit)
+                && state.move_of(status.partition).is_none()
                 && led_since.get(&status.replica).is_some_and(|since| since.elapsed() >= HELD_MIN)
         };
         let due = led().filter(is_due).filter_map(|status| member.replicas.running(status.replica));
@@ -100,13 +120,17 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
     }
 }
 
-/// Computes the preferred leader of each partition. This is slow with many partitions, so it runs on a blocking thread.
-pub(super) async fn prefer(member: &Arc<Member>) -> BTreeMap<PartitionId, NodeId> {
+/// Computes the preferred leader of each partition of the topics created before a log index. This is slow with many
+/// partitions, so it runs on a blocking thread.
+pub(super) async fn prefer(member: &Arc<Member>, created_before: u64) -> BTreeMap<PartitionId, NodeId> {
     let member = member.clone();
     let prefer = move || {
         let state = member.metadata.state();
-        let placed = state.placed();
-        let leaders = prefer_leaders(&placed, &state.loads(&member.live_nodes()));
+        let mut placed = state.placed();
+        placed.retain(|placed| {
+            state.topic(placed.partition.topic).is_some_and(|topic| topic.created_at < created_before)
+        });
+        let leaders = prefer_leaders(&placed, &state.loads(&member.fittest(member.live_nodes())));
         placed.iter().zip(leaders).filter_map(|(placed, leader)| Some((placed.partition, leader?))).collect()
     };
     tokio::task::spawn_blocking(prefer).await.unwrap_or_default()

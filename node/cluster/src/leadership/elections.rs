@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use crate::{
     Member,
-    peers::NodeStatus,
+    peers::{Fitness, NodeStatus},
     registry::schedule::{Due, RoundRobin},
 };
 
@@ -163,13 +163,15 @@ impl Elections {
     /// Ranks the replicas whose leaders are gone, by querying the other nodes for their log tails.
     async fn rank(&mut self, member: &Arc<Member>) {
         let suspects = member.detector.suspects();
+        let own = member.healing.fitness().max(Fitness::Recovering);
+        let is_less_fit = |node| matches!(member.fitness_of(node), theirs if theirs > own && theirs != Fitness::Down);
         let mut asked: BTreeMap<NodeId, Vec<PartitionId>> = BTreeMap::new();
         let mut unranked: Vec<(ReplicaId, PartitionId)> = Vec::new();
         for (replica, watch) in self.unsettled().filter(|(_, watch)| watch.gone.is_some() && watch.rank.is_none()) {
             let Some(partition) = member.replicas.partition_of(replica) else { continue };
             unranked.push((replica, partition));
             let others = watch.ballot.voters.values().filter(|node| **node != member.identity.node);
-            for node in others.filter(|node| !suspects.contains(*node)) {
+            for node in others.filter(|node| !suspects.contains(*node) && !is_less_fit(**node)) {
                 asked.entry(*node).or_default().push(partition);
             }
         }
@@ -181,14 +183,15 @@ impl Elections {
             (node, partitions.into_iter().zip(tails.unwrap_or_default()).collect::<HashMap<_, _>>())
         }))
         .await;
-        let us = member.identity.node;
+        let (us, is_unfit) = (member.identity.node, member.healing.fitness().is_unfit());
         for (id, partition) in unranked {
             let Some(replica) = member.replicas.running(id) else { continue };
             let ours = (replica.raft().log_tail(), order(partition, us));
             let others = responses
                 .iter()
                 .filter_map(|(node, tails)| Some((tails.get(&partition).copied().flatten()?, order(partition, *node))));
-            let before = others.filter(|theirs| *theirs > ours).count();
+            // An unfit node stands last, but it does stand: it may have the only complete log.
+            let before = others.filter(|theirs| *theirs > ours).count() + 2 * usize::from(is_unfit);
             if let Some(watch) = self.watched.get_mut(&id) {
                 watch.rank = Some(u32::try_from(before).unwrap_or(u32::MAX));
             }

@@ -35,7 +35,7 @@ pub enum Election {
     NotNeeded(NodeId),
     /// The partition has no leader that could hand over.
     Leaderless,
-    /// The node of the first replica is down, drained or leaving.
+    /// The node of the first replica is down, unfit, drained or leaving.
     Unavailable(NodeId),
     /// The preferred leader lags, or the leader did not hand over in time.
     Failed(NodeId),
@@ -60,8 +60,8 @@ impl Member {
         partitions: &BTreeSet<PartitionId>,
         deadline: Instant,
     ) -> BTreeMap<PartitionId, Election> {
-        let (preferred, state) = (prefer(self).await, self.metadata.state());
-        let loads = state.loads(&self.live_nodes());
+        let (preferred, state) = (prefer(self, u64::MAX).await, self.metadata.state());
+        let loads = state.loads(&self.fittest(self.live_nodes()));
         let may_lead = |node: NodeId| loads.iter().any(|load| load.node == node && load.live && load.takes_leaders);
         let mut elections = BTreeMap::new();
         let mut by_leader: BTreeMap<NodeId, BTreeMap<PartitionId, NodeId>> = BTreeMap::new();

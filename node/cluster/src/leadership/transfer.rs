@@ -1,4 +1,4 @@
-//! Transfers all leadership away from a node that is drained, leaving or stopping, and chooses the successors.
+//! Transfers all leadership away from a node that is drained, leaving, unfit or stopping, and chooses the successors.
 //!
 //! A partition whose followers lag does not delay the others. A drained node reports the partitions that it still leads
 //! as a condition ([`Member::conditions`]).
@@ -11,13 +11,16 @@ use std::{
 
 use futures::future::join_all;
 use quorate_cluster_config::{GroupId, NodeId, PartitionId, ReplicaId};
+use quorate_metadata::NodeRow;
 use quorate_protocol::{Condition, ReplicaRole};
 use quorate_raft::{PartitionReplica, RaftReplica, Role};
 
-use crate::Member;
+use crate::{Member, peers::Fitness};
 
 /// The number of concurrent leadership transfers.
 pub(super) const AT_ONCE: usize = 16;
+/// The same for an unfit node, whose partitions are unavailable or slow until they have moved.
+const UNFIT_AT_ONCE: usize = 512;
 /// A follower that lags by at most this many committed entries catches up quickly, so the leader waits for it.
 pub(crate) const LAG_MAX: u64 = 64;
 /// The time that a stopping node waits for its leadership transfers.
@@ -43,12 +46,13 @@ fn best(candidates: impl Iterator<Item = Candidate>, preferred: Option<NodeId>) 
 }
 
 impl Member {
-    /// Returns the possible successors of a local leader: voters on nodes that respond, have disk space and may lead.
-    fn candidates(&self, replica: &RaftReplica) -> Vec<Candidate> {
+    /// Returns the possible successors of a local leader: voters on nodes that respond, have disk space and may lead. They
+    /// are fitter than `limit`, and unfit only if there are no others.
+    fn candidates(&self, replica: &RaftReplica, limit: Fitness) -> Vec<Candidate> {
         let (state, suspects) = (self.metadata.state(), self.detector.suspects());
         let may_lead = |node: NodeId| {
             state.node(node).is_some_and(|row| !row.drained && row.leaving.is_none())
-                && self.peer_statuses.is_up(node)
+                && self.fitness_of(node) < limit
                 && !suspects.contains(&node)
         };
         let follows = |node: NodeId, voter: ReplicaId| match replica.group_id() {
@@ -63,7 +67,12 @@ impl Member {
         };
         let voters = replica.members().voters.into_iter().filter(|(voter, _)| *voter != replica.id());
         let fit = voters.filter(|(voter, node)| may_lead(*node) && follows(*node, *voter) == Some(true));
-        fit.filter_map(|(voter, node)| Some(Candidate { replica: voter, node, lag: replica.lag_of(voter)? })).collect()
+        let mut found: Vec<Candidate> = fit
+            .filter_map(|(voter, node)| Some(Candidate { replica: voter, node, lag: replica.lag_of(voter)? }))
+            .collect();
+        let fittest = self.fittest(found.iter().map(|candidate| candidate.node).collect());
+        found.retain(|candidate| fittest.contains(&candidate.node));
+        found
     }
 }
 
@@ -82,10 +91,12 @@ impl Resignation {
     pub(crate) async fn advance(
         &mut self,
         member: &Member,
-        is_drained: bool,
+        us: &NodeRow,
         led: &[Arc<PartitionReplica>],
         preferred: &BTreeMap<PartitionId, NodeId>,
     ) {
+        let fitness = member.healing.fitness();
+        let limit = if us.drained || us.leaving.is_some() { Fitness::Stalled } else { fitness.min(Fitness::Stalled) };
         let mut ready = Vec::new();
         let mut waiting = BTreeMap::new();
         for replica in led {
@@ -93,24 +104,24 @@ impl Resignation {
             // After a failed transfer, the next attempt waits for a successor that has fully caught up.
             let was_tried = self.tries.contains_key(&replica.raft().id());
             let preferred = preferred.get(&partition).copied().filter(|_| !was_tried);
-            match best(member.candidates(replica.raft()).into_iter(), preferred) {
+            match best(member.candidates(replica.raft(), limit).into_iter(), preferred) {
                 Some(to) if to.lag == 0 || to.lag <= LAG_MAX && !was_tried => ready.push((replica.raft(), to)),
                 other => _ = waiting.insert(partition, other),
             }
         }
-        if is_drained {
+        if us.drained {
             self.report_waiting(member, &waiting);
         }
         let led: BTreeSet<ReplicaId> = led.iter().map(|replica| replica.raft().id()).collect();
         self.tries.retain(|replica, _| led.contains(replica));
         ready.sort_by_key(|(replica, to)| (self.tries.get(&replica.id()).copied(), to.lag));
-        ready.truncate(AT_ONCE);
+        ready.truncate(if fitness.is_unfit() { UNFIT_AT_ONCE } else { AT_ONCE });
         for (replica, _) in &ready {
             *self.tries.entry(replica.id()).or_default() += 1;
         }
         let metadata = member.metadata.raft();
         if metadata.status().role == Role::Leader
-            && let Some(to) = best(member.candidates(metadata).into_iter(), None).filter(|to| to.lag <= LAG_MAX)
+            && let Some(to) = best(member.candidates(metadata, limit).into_iter(), None).filter(|to| to.lag <= LAG_MAX)
         {
             ready.push((metadata, to));
         }
@@ -158,7 +169,7 @@ pub async fn transfer_all_leadership(member: &Arc<Member>) {
     let led = || groups().filter(|replica| replica.status().role == Role::Leader);
     let handing = join_all(led().map(|replica| async move {
         // Candidates first: Raft alone does not notice that a follower is gone while there is nothing to send.
-        match best(member.candidates(replica).into_iter(), None) {
+        match best(member.candidates(replica, Fitness::Stalled).into_iter(), None) {
             Some(to) => replica.hand_over_if_it_keeps_up(to.replica).await,
             None => replica.hand_over().await,
         }

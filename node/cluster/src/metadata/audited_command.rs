@@ -4,8 +4,8 @@ use quorate_cluster_config::{
     Grant, Name, NodeId, QuotaKind, QuotaOf, TopicConfig, TopicOptionChanges, topic_options::TOPIC_OPTIONS,
 };
 use quorate_metadata::{
-    AuditOutcome, AuditRecord, ChangeUsers, Identity, Leaving, MetadataCommand, MetadataState, PeerSecurity,
-    RecordedCommand, Targets, TopicAlteration, UserChange,
+    AuditOutcome, AuditRecord, ChangeUsers, HealingChange, Identity, Leaving, MetadataCommand, MetadataState,
+    PeerSecurity, RecordedCommand, Targets, TopicAlteration, UserChange,
 };
 use quorate_raft::WallClock;
 
@@ -44,7 +44,7 @@ pub fn with_audit_record(
     MetadataCommand::As { record, command: RecordedCommand::from(&command) }
 }
 
-/// Describes a command for the audit log. Returns `None` for commands that the cluster issues automatically.
+/// Describes a command for the audit log. Returns `None` for the routine commands that the cluster issues.
 fn described(state: &MetadataState, command: &MetadataCommand) -> Option<Description> {
     let plain = |action, resource| Some((action, resource, String::new()));
     match command {
@@ -75,7 +75,7 @@ fn described(state: &MetadataState, command: &MetadataCommand) -> Option<Descrip
             Some(("topic.reassign", format!("topic:{name}"), reassigned(targets)))
         }
         MetadataCommand::RepairArchive => plain("archive.repair", "cluster".to_owned()),
-MetadataCommand::SetArchive { schedule: None, .. } => plain("archive.disable", "cluster".to_owned()),
+        MetadataCommand::SetArchive { schedule: None, .. } => plain("archive.disable", "cluster".to_owned()),
         MetadataCommand::SetArchive { schedule: Some(schedule), .. } => {
             Some(("archive.enable", "cluster".to_owned(), format!("interval={:?} keep={:?}", schedule.interval, schedule.keep)))
         }
@@ -85,6 +85,7 @@ MetadataCommand::SetArchive { schedule: None, .. } => plain("archive.disable", "
         MetadataCommand::RestoreTopic { source, topic, .. } => {
             Some(("topic.restore", format!("topic:{}", topic.name), format!("topic_id={} round={:x}", topic.id, source.round)))
         }
+        MetadataCommand::Heal(change) => Some(of_healing(change)),
         MetadataCommand::ReleasePins => plain("cluster.unpin", "cluster".to_owned()),
         MetadataCommand::DeleteTopic { name, .. } => plain("topic.delete", format!("topic:{name}")),
         MetadataCommand::RecoverPartition(recovery) => {
@@ -128,6 +129,19 @@ MetadataCommand::SetArchive { schedule: None, .. } => plain("archive.disable", "
         | MetadataCommand::RecoverMetadata(_)
         | MetadataCommand::As { .. }
         | MetadataCommand::ForgetRecords { .. } => None,
+    }
+}
+
+fn of_healing(change: &HealingChange) -> Description {
+    match change {
+        HealingChange::Pause(Some(until_ms)) => ("healing.pause", "cluster".to_owned(), format!("until_ms={until_ms}")),
+        HealingChange::Pause(None) => ("healing.resume", "cluster".to_owned(), String::new()),
+        HealingChange::Rebuild(node, cause) => ("node.rebuild", format!("node:{node}"), cause.name().to_owned()),
+        HealingChange::Restore(node) => ("node.rebuild", format!("node:{node}"), cancelled(true)),
+        HealingChange::Started(node) => ("node.rejoin", format!("node:{node}"), "started".to_owned()),
+        HealingChange::Rejoin { old, join, .. } => {
+            ("node.rejoin", format!("node:{old}"), join.place.peer_address.to_string())
+        }
     }
 }
 

@@ -17,6 +17,9 @@ pub enum ExecuteError {
     /// No leader was found in time; nothing happened.
     #[error("the metadata group has no leader; a majority of its nodes must be up")]
     NoLeader,
+    /// The storage of this node does not work; nothing happened.
+    #[error("the disk of this node does not work; try another node, and see `quorate cluster health`")]
+    Withdrawn,
     /// A leader received the command, but its response did not arrive.
     #[error("the outcome of the command is unknown: {0}")]
     Unknown(String),
@@ -28,7 +31,14 @@ pub(crate) async fn here(
     command: &MetadataCommand,
     timeout: Duration,
 ) -> Result<(MetadataReply, u64), PeerFailure> {
-    match tokio::time::timeout(timeout, member.metadata.execute(command)).await {
+    if member.healing.is_withdrawn() {
+        return Err(PeerFailure::NotLeader(None));
+    }
+    let executed = tokio::select! {
+        executed = tokio::time::timeout(timeout, member.metadata.execute(command)) => executed,
+        () = member.healing.withdrawal() => return Err(PeerFailure::Unknown("the disk of the metadata leader does not work".to_owned())),
+    };
+    match executed {
         Ok(Ok(done)) => Ok(done),
         Ok(Err(MetadataError::Propose(ProposeError::NotLeader { leader }))) => Err(PeerFailure::NotLeader(leader)),
         Ok(Err(error)) => Err(PeerFailure::Unknown(error.to_string())),
@@ -47,6 +57,9 @@ pub(crate) async fn anywhere(
         let timeout = deadline.saturating_duration_since(Instant::now());
         if timeout.is_zero() {
             return Err(ExecuteError::NoLeader);
+        }
+        if member.healing.is_withdrawn() {
+            return Err(ExecuteError::Withdrawn);
         }
         let status = member.metadata.raft().status();
         let response = match status.leader_node {

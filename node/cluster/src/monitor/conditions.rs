@@ -17,7 +17,8 @@ use crate::{
 /// The kind of condition under which a node rejects appends, but still serves reads and trims.
 const DISK_FULL: &str = "disk_full";
 /// The kinds of conditions that prevent a whole node from serving clients. Other nodes may still serve them.
-const CANNOT_SERVE: [&str; 4] = [DISK_FULL, "metadata_stopped", "all_replicas_failed", "client_connections_full"];
+const CANNOT_SERVE: [&str; 6] =
+    [DISK_FULL, "disk_stalled", "storage_failed", "metadata_stopped", "all_replicas_failed", "client_connections_full"];
 
 impl Member {
     /// Builds this node's report for the other nodes.
@@ -65,7 +66,7 @@ impl Member {
             exposure::condition(self),
             certificate_expiry::condition(self),
         ];
-        found.into_iter().flatten().chain(self.task_conditions.all()).collect()
+        found.into_iter().flatten().chain(self.task_conditions.all()).chain(self.healing.conditions()).collect()
     }
 
     pub(crate) fn unhealthy(&self, kind: &str, message: String) -> Condition {
@@ -91,7 +92,8 @@ impl Member {
         let status = self.metadata.raft().status();
         // On a full disk it stops like other replicas, and restarts automatically.
         let failure = status.failure.filter(|_| !status.storage_full)?;
-        let message = format!("its metadata replica has stopped: {failure}; restart the node");
+        let message =
+            format!("its metadata replica has stopped: {failure}; it restarts automatically once the disk works");
         Some(self.unhealthy("metadata_stopped", message))
     }
 

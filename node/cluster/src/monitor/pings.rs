@@ -62,6 +62,9 @@ async fn ping(member: Arc<Member>, node: NodeId, heard: bool) {
         Ok(None) | Err(_) => PingOutcome::None,
     };
     let is_refused = outcome == PingOutcome::Refused;
+    if !is_refused {
+        member.healing.record_round_trip(node, began.elapsed());
+    }
     member.detector.record_outcome(node, outcome, Instant::now());
     // Until the node is suspected, it is pinged more often.
     if is_refused && !member.detector.suspects().contains(&node) {

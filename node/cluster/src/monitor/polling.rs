@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::{
     Member,
     health::peer_status::Reported,
-    peers::{Listeners, PeerCalls, within},
+    peers::{Listeners, PeerCalls, vitals::HEALING_SINCE, within},
 };
 
 /// The first peer protocol versions with reports, with listeners, and with machine details.
@@ -23,6 +23,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 async fn ask_report(member: &Member, node: NodeId, client: &PeerCalls) {
     let (requested, context) = (Instant::now(), within(CALL_TIMEOUT));
+    let mut vitals = None;
     let (report, listeners, machine) = match client.version {
         ..REPORTS_SINCE => (None, Listeners::new(), None),
         REPORTS_SINCE..LISTENERS_SINCE => match client.report(context).await {
@@ -33,11 +34,20 @@ async fn ask_report(member: &Member, node: NodeId, client: &PeerCalls) {
             Ok(Ok((report, listeners))) => (Some(report), listeners, None),
             _ => return,
         },
-        _ => match client.report_with_machine(context).await {
+        HEALING_SINCE.. => match client.report_with_vitals(context).await {
+            Ok(Ok((report, listeners, machine, reported))) => {
+                vitals = Some(reported);
+                (Some(report), listeners, Some(machine))
+            }
+            _ => return,
+        },
+        MACHINE_SINCE..HEALING_SINCE => match client.report_with_machine(context).await {
             Ok(Ok((report, listeners, machine))) => (Some(report), listeners, Some(machine)),
             _ => return,
         },
     };
+    member.healing.take(node, vitals);
+    member.healing.record_round_trip(node, requested.elapsed());
     member.peer_details.take(node, listeners, machine);
     if let Some(report) = report {
         member

@@ -237,10 +237,14 @@ impl Member {
         // Immediately after a restart, the node only knows the previous leader.
         let metadata_is_led = self.is_current.load(Relaxed) && snapshot.has_metadata_majority();
         let under_replicated = placed.filter(|placed| snapshot.is_under_replicated(placed)).count();
+        let metadata_leader = match self.healing.is_withdrawn() {
+            true => self.vitals().into_iter().find_map(|(node, vitals)| vitals.leads_metadata.then_some(node)),
+            false => self.metadata.raft().status().leader_node,
+        };
         ClusterInfo {
             cluster_id: self.identity.cluster,
             answered_by: snapshot.us,
-            metadata_leader: self.metadata.raft().status().leader_node.filter(|_| metadata_is_led),
+            metadata_leader: metadata_leader.filter(|_| metadata_is_led),
             metadata_index: self.metadata.applied_end().borrow().saturating_sub(1),
             nodes: snapshot.nodes(&state, &topics),
             topic_count: count(topics.len()),
@@ -315,14 +319,20 @@ impl Member {
         })
     }
 
-    /// Waits until this node has applied the metadata that a client has seen.
     /// Returns the options that are set on a topic.
     pub async fn topic_options(&self, request: TopicOptionsRequest) -> Result<TopicOptions, ApiError> {
         self.wait_for_metadata(request.min_metadata_index).await?;
         Ok(self.metadata.state().topic_options(request.topic).clone())
     }
 
-    async fn wait_for_metadata(&self, index: u64) -> Result<(), ApiError> {
+    /// Waits until this node has applied the metadata that a client has seen. Fails if it applies no metadata at present.
+    ///
+    /// # Errors
+    /// [`ErrorCode::Unavailable`], so that the client tries another node.
+    pub async fn wait_for_metadata(&self, index: u64) -> Result<(), ApiError> {
+        if self.healing.is_withdrawn() {
+            return Err(ApiError::new(ErrorCode::Unavailable, crate::ExecuteError::Withdrawn.to_string()));
+        }
         if index > 0 && !self.metadata.wait_applied(index, limits::METADATA_WAIT_MAX).await {
             let message =
                 format!("node {} has older metadata than this client has seen; try another node", self.identity.node);

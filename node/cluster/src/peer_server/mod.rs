@@ -36,8 +36,8 @@ use crate::{
     net::{Listener, Stream},
     peer_keys::{discovery, tls_migration},
     peers::{
-        Admission, Findings, Hello, Joined, Listeners, Machine, NodeReport, PeerFailure, Purpose, Secured, StepRequest,
-        VersionedStatus,
+        Admission, Findings, Hello, Joined, Listeners, Machine, NodeReport, PeerFailure, Purpose, Rejoin, Secured,
+        StepRequest, VersionedStatus, Vitals,
         api::{PeerApi, PeerApiRequest, SeedKeys},
         frame::{FrameReader, LaneFrameKind, SessionKey},
         handshake::Caller,
@@ -128,6 +128,7 @@ impl PeerServer {
                     member.detector.doubt(node);
                 }
             }
+            () = cluster.healing().abandoned() => {}
             () = accept::until_shunned(&cluster, from.node) => {
                 log_limit::CLOSED_PEER.count(format_args!("node {:?} was removed", from.node));
             }
@@ -257,6 +258,7 @@ fn is_join_request(request: &PeerApiRequest) -> bool {
             | PeerApiRequest::Introduce { .. }
             | PeerApiRequest::AcceptClosedFormation { .. }
             | PeerApiRequest::JoinInvited { .. }
+            | PeerApiRequest::Rejoin { .. }
     )
 }
 
@@ -356,6 +358,15 @@ impl PeerApi for PeerServer {
     async fn report_with_machine(self, _: Context) -> Result<(NodeReport, Listeners, Machine), PeerFailure> {
         let member = self.member()?;
         Ok((member.report(), member.own_listeners(), self.cluster.machine(member)))
+    }
+
+    async fn report_with_vitals(self, _: Context) -> Result<(NodeReport, Listeners, Machine, Vitals), PeerFailure> {
+        let member = self.member()?;
+        Ok((member.report(), member.own_listeners(), self.cluster.machine(member), member.healing.own()))
+    }
+
+    async fn rejoin(self, _: Context, request: Rejoin) -> Result<(Joined, PeersRow), PeerFailure> {
+        self.cluster.admit_successor(request, self.secured.map(|secured| secured.peer_key)).await
     }
 
     async fn peer_addresses(self, _: Context, nodes: Vec<NodeId>) -> Vec<Address> {

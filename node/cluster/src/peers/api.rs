@@ -9,6 +9,7 @@ use quorate_protocol::{AnonymousClient, Carrier, Condition, Payload, ReplicaRole
 use quorate_raft::{GroupProgress, LogTail, Members, StepProgress};
 use serde::{Deserialize, Serialize};
 
+use super::{Rejoin, Vitals};
 use crate::identity::Formation;
 
 /// The description of a node that is exchanged during cluster formation.
@@ -316,6 +317,11 @@ pub(crate) trait PeerApi {
     async fn stable_ends() -> Vec<(PartitionId, u64)>;
     /// Since version 16: delivers a request about the archive. The broker layer defines its encoding.
     async fn archive_call(request: Bytes) -> Result<Bytes, PeerFailure>;
+    /// Since version 17: like `report_with_machine`, plus the node's fitness.
+    async fn report_with_vitals() -> Result<(NodeReport, Listeners, Machine, Vitals), PeerFailure>;
+    /// Since version 17: replaces a damaged node by a new one with the same key. Also returns the keys of all nodes. A repeated request
+    /// returns the same IDs, and one that was rejected may succeed later.
+    async fn rejoin(request: Rejoin) -> Result<(Joined, PeersRow), PeerFailure>;
 }
 
 impl Carrier for PeerApiRequest {

@@ -21,6 +21,7 @@ mod removal_reports;
 mod rpc;
 mod transport;
 pub(crate) mod trust;
+pub(crate) mod vitals;
 
 pub use announcement::Announcement;
 pub use api::{Admission, Joined, Machine, NodeStatus, PeerFailure, ReplicaStatus, shortened};
@@ -35,3 +36,5 @@ pub use link::{Dialer, connect};
 pub(crate) use link::{Secured, connect_with_tls};
 pub(crate) use rpc::{PeerCalls, RpcPool, client, within};
 pub use transport::NodeTransport;
+pub use vitals::Fitness;
+pub(crate) use vitals::{Rejoin, Vitals};

@@ -57,7 +57,7 @@ struct Pause {
 impl FailedMoves {
     /// Returns the commands for the reassignments to cancel now.
     pub(crate) fn cancellations(&mut self, member: &Member, state: &MetadataState) -> Vec<MetadataCommand> {
-        let live = member.live_nodes();
+        let live = member.storing_nodes();
         self.cancellations_at(state, &live, |add| has_failed(member, add), Instant::now())
     }
 

@@ -12,7 +12,8 @@ use tokio::time::Instant;
 
 use super::{failed_moves::FailedMoves, suspect_replicas::SuspectReplicas, system_topics};
 use crate::{
-    Member,
+    Cluster, Member,
+    healing::rebuilds::Rebuilds,
     metadata::leader_ticks::{LeaderTicks, Leadership},
 };
 
@@ -29,17 +30,19 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 type Outlook = (u64, BTreeSet<NodeId>, BTreeSet<NodeId>);
 
 /// Plans and starts reassignments while this node leads the metadata group.
-pub(crate) async fn plan_moves(member: Arc<Member>) {
+pub(crate) async fn plan_moves(cluster: Arc<Cluster>, member: Arc<Member>) {
     let mut planned: Option<(Outlook, Instant)> = None;
     // New replicas whose reassignments were canceled at the switching step. Each is canceled only once: if it is
     // already a voter, its reassignment continues.
     let mut asked_back: BTreeSet<ReplicaId> = BTreeSet::new();
     let (mut suspects, mut failed_moves) = (SuspectReplicas::default(), FailedMoves::default());
+    let mut rebuilds = Rebuilds::default();
     let mut ticks = LeaderTicks::new(INTERVAL);
     loop {
         if ticks.tick(&member).await == Leadership::Gained {
-            planned = None;
+            (planned, rebuilds) = (None, Rebuilds::default());
         }
+        rebuilds.advance(&cluster, &member, failed_moves.paused()).await;
         let state = member.metadata.state();
         let moved: BTreeSet<ReplicaId> = state.moves().filter_map(|row| Some(row.add?.replica)).collect();
         asked_back.retain(|replica| moved.contains(replica));
@@ -48,7 +51,7 @@ pub(crate) async fn plan_moves(member: Arc<Member>) {
         for command in due(&member, &state, &mut asked_back).into_iter().chain(cancellations).chain(replaced) {
             change(&member, &command).await;
         }
-        let (live, paused) = (member.live_nodes().into_iter().collect(), failed_moves.paused());
+        let (live, paused) = (member.storing_nodes().into_iter().collect(), failed_moves.paused());
         let outlook = (*member.metadata.applied_end().borrow(), live, paused.clone());
         let wait = |(before, at): &(Outlook, Instant)| {
             *before == outlook || state.moves().next().is_some() && at.elapsed() < PLAN_INTERVAL
@@ -112,12 +115,12 @@ fn understood_by_all(member: &Member, state: &MetadataState, level: u32) -> bool
     registered.chain(of_metadata.filter(|node| !state.is_shunned(*node))).all(supports_level)
 }
 
-/// Returns the nodes that are down and not leaving. Rebalancing waits for them, since it might otherwise have to be
-/// undone.
+/// Returns the nodes that cannot store records, and are neither leaving nor rebuilt. Rebalancing waits for them, since
+/// it might otherwise have to be undone.
 pub(crate) fn awaited(member: &Member, state: &MetadataState) -> Vec<NodeId> {
-    let live = member.live_nodes();
+    let live = member.storing_nodes();
     let awaited = state.nodes().filter(|row| row.leaving.is_none() && !live.contains(&row.id));
-    awaited.map(|row| row.id).collect()
+    awaited.map(|row| row.id).filter(|node| !state.healing().rebuilds.contains_key(node)).collect()
 }
 
 /// Plans and starts reassignments, none of them to a paused node, and returns true on success. With `awaits_paused`,
@@ -129,8 +132,10 @@ async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, awaits_paused: bo
         let even = state.is_evening() && awaited(&planning, &state).is_empty();
         let capacity = limits::MOVES_PER_COMMAND_MAX.saturating_sub(state.moves().count());
         let goal = if even { Goal::Even } else { Goal::Required };
-        let (partitions, mut nodes) = (planning.weighed(state.planned()), state.loads(&planning.live_nodes()));
+        let (partitions, mut nodes) = (planning.weighed(state.planned()), state.loads(&planning.storing_nodes()));
         nodes.iter_mut().for_each(|load| load.takes_more &= !paused.contains(&load.node));
+        // The rebuild of a damaged node has its own rules.
+        nodes.iter_mut().for_each(|load| load.takes_replicas |= state.healing().rebuilds.contains_key(&load.node));
         let mut changes: Vec<Change> = plan_at_most(&partitions, &nodes, goal, capacity);
         // A new replica could not copy the log past damage that no other replica can repair.
         if !changes.is_empty() {

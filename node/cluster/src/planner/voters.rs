@@ -20,7 +20,7 @@ use crate::{
 
 /// The interval of the loop.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// The time after which a voter on a silent node is replaced by another node, if there is one.
+/// The time after which a voter on a silent or withdrawn node is replaced by another node, if there is one.
 const GONE_AFTER: Duration = Duration::from_secs(30);
 
 /// Maintains the membership of the metadata group while this node leads it.
@@ -31,10 +31,12 @@ pub(crate) async fn keep_metadata_voters(member: Arc<Member>) {
         if ticks.tick(&member).await == Leadership::Gained {
             leads_since = Instant::now();
         }
-        let group = member.metadata.raft();
+        let (group, vitals) = (member.metadata.raft(), member.vitals());
         let heard = |node: NodeId| {
             let last = member.peer_statuses.last_heard(node).map_or(leads_since, |last| last.max(leads_since));
-            node == member.identity.node || last.elapsed() < GONE_AFTER
+            let is_withdrawn = vitals.get(&node).is_some_and(|of| of.is_withdrawn && of.duration >= GONE_AFTER);
+            let is_rebuilt = member.metadata.state().healing().rebuilds.contains_key(&node);
+            node == member.identity.node || last.elapsed() < GONE_AFTER && !is_withdrawn && !is_rebuilt
         };
         let Some((step, replacement)) = next_step(&group.members(), &member.metadata.state(), heard) else { continue };
         match group.take_step(step, replacement).await {

@@ -245,7 +245,7 @@ impl Replicas {
     }
 
     /// Restarts a replica that has stopped, after the cause is gone.
-    pub(crate) async fn revive(&self, stopped: Arc<PartitionReplica>, why: &str) {
+    pub(crate) async fn revive(&self, stopped: Arc<PartitionReplica>) {
         let replica = stopped.raft().id();
         // No task may use the stopped replica while its log is reopened.
         self.set(replica, Slot::Starting);
@@ -259,7 +259,7 @@ impl Replicas {
         let record = tokio::task::spawn_blocking(move || records.get(id)).await;
         match record {
             Ok(Ok(Some(record))) => {
-                tracing::info!(%replica, "{why}; restarting a stopped replica");
+                tracing::info!(%replica, "restarting a stopped replica");
                 self.start(&record).await;
             }
             other => {
@@ -269,6 +269,11 @@ impl Replicas {
                 self.environment.space.postpone(replica, Shortage::Room);
             }
         }
+    }
+
+    /// Marks a replica that failed to start as suspect, so that the cluster replaces it.
+    pub(crate) fn doubt(&self, replica: ReplicaId, failure: StartFailure) {
+        self.set(replica, Slot::Refused(StartFailure { in_doubt: true, ..failure }));
     }
 
     /// Stops a replica, so that its files are no longer in use.

@@ -10,16 +10,10 @@ use quorate_metadata::MetadataState;
 use quorate_raft::{PartitionReplica, Retention, every};
 use tokio::runtime::Handle;
 
-use crate::{
-    Member,
-    peers::Expulsion,
-    registry::{AnyReplica, Slot},
-};
+use crate::{Member, peers::Expulsion, registry::AnyReplica};
 
 /// The interval between checks of the free disk space. Batches written in between are accounted for.
 const SPACE_INTERVAL: Duration = Duration::from_millis(500);
-/// The interval between attempts to restart replicas that stopped on a full disk.
-const REVIVAL_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval between checks for damaged replicas.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(1);
 /// The rate limit for data fetched from peers to repair damaged logs.
@@ -81,9 +75,8 @@ async fn retain_one(member: &Member, replica: &PartitionReplica, expires: bool) 
     }
 }
 
-/// Monitors the free disk space, and restarts replicas that stopped on a full disk.
+/// Monitors the free disk space.
 pub(crate) async fn watch_space(member: Arc<Member>) {
-    let mut last_revival = Instant::now();
     let mut ticks = every(SPACE_INTERVAL);
     loop {
         ticks.tick().await;
@@ -107,20 +100,6 @@ pub(crate) async fn watch_space(member: Arc<Member>) {
             Some(false) => tracing::info!(available, reserve, "disk space is available again"),
             None => {}
         }
-        if last_revival.elapsed() >= REVIVAL_INTERVAL {
-            revive(&member).await;
-            last_revival = Instant::now();
-        }
-    }
-}
-
-/// Restarts replicas that stopped on a full disk, once space is available.
-async fn revive(member: &Member) {
-    if member.space.is_low() {
-        return;
-    }
-    for replica in member.replicas.out_of_space() {
-        member.replicas.revive(replica, "disk space is available again").await;
     }
 }
 
@@ -134,7 +113,6 @@ pub(crate) async fn repair_damage(member: Arc<Member>) {
         damaged.extend(is_damaged.then(|| AnyReplica::Metadata(member.metadata.clone())));
         for replica in damaged {
             let runtime = Handle::current();
-            let repaired = replica.clone();
             let repair = move || {
                 let (started, mut fetched) = (Instant::now(), 0);
                 replica.raft().repair_damage(&runtime, &mut |bytes| {
@@ -146,30 +124,7 @@ pub(crate) async fn repair_damage(member: Arc<Member>) {
             if tokio::task::spawn_blocking(repair).await.is_err() {
                 return;
             }
-            restart_if_repaired(&member, repaired).await;
         }
-    }
-}
-
-/// Restarts a replica that Raft stopped when it read the damaged part of its log, once that has been repaired. A
-/// replica that stopped on a full disk is restarted when there is space.
-async fn restart_if_repaired(member: &Member, replica: AnyReplica) {
-    let status = replica.raft().status();
-    if status.failure.is_none() || status.damage.is_some() || status.storage_full {
-        return;
-    }
-    match replica {
-        AnyReplica::Partition(stopped) => {
-            // It may have been removed during the repair.
-            let slot = member.replicas.slot(stopped.raft().id());
-            if slot.is_some_and(|slot| matches!(slot, Slot::Running(current) if Arc::ptr_eq(&current, &stopped))) {
-                member.replicas.revive(stopped, "its log has been repaired").await;
-            }
-        }
-        AnyReplica::Metadata(stopped) => match stopped.restart().await {
-            Ok(restarted) => tracing::info!(restarted, "the log of the stopped metadata replica has been repaired"),
-            Err(error) => tracing::error!(%error, "cannot restart the repaired metadata replica; restart this node"),
-        },
     }
 }
 

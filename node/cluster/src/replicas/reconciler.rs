@@ -26,6 +26,8 @@ const CREATED_AT_ONCE: usize = 32;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The additional delay, per rank, before a replica of a new partition initializes the Raft group itself.
 const INITIALIZE_STAGGER: Duration = Duration::from_millis(1500);
+/// The time that a replica of a new partition waits for the first entry after it has voted.
+const FIRST_ENTRY_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Starts all replicas on this node, and then follows the metadata.
 ///
@@ -218,12 +220,33 @@ async fn start(member: &Arc<Member>, record: ReplicaRecord) {
 /// Initializes the Raft group of a new partition. The preferred leader does so immediately. Its node may be down, so
 /// the other replicas follow one at a time if the group is still uninitialized. All use the same members, so
 /// initializing it twice is harmless.
-async fn initialize_group(member: Arc<Member>, replica: Arc<PartitionReplica>, record: ReplicaRecord) {
+pub(super) async fn initialize_group(member: Arc<Member>, replica: Arc<PartitionReplica>, record: ReplicaRecord) {
     let GroupId::Partition(partition) = record.group else { return };
+    let lacks_members = |replica: &Arc<PartitionReplica>| replica.raft().members().voters.is_empty();
+    // Without first members, it joins an existing Raft group.
     if record.first_members.is_empty() {
-        // It joins an existing Raft group.
         return;
     }
+    initialize_in_turn(&member, &replica, &record, partition).await;
+    if !lacks_members(&replica) {
+        return;
+    }
+    // It has voted for a candidate that may be gone. Reopening it writes the first entry.
+    tokio::time::sleep(FIRST_ENTRY_TIMEOUT).await;
+    if lacks_members(&replica)
+        && replica.raft().status().failure.is_none()
+        && !member.metadata.state().is_no_replica_of(record.replica, partition)
+    {
+        member.replicas.revive(replica).await;
+    }
+}
+
+async fn initialize_in_turn(
+    member: &Member,
+    replica: &PartitionReplica,
+    record: &ReplicaRecord,
+    partition: PartitionId,
+) {
     loop {
         if !matches!(replica.raft().is_initialized().await, Ok(false)) {
             return;

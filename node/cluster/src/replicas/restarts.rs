@@ -1,47 +1,142 @@
-//! Starts partition replicas that could not start for lack of disk space or file descriptors, and restarts the metadata
-//! replica if it stopped for the same reason.
-//!
-//! Partition replicas that stopped on a full disk are handled in `maintenance.rs`.
+//! Reopens replicas that have stopped or could not start, once the cause may be gone: a shortage, an I/O error, or damage that has
+//! been repaired since. Opening a log rewrites whatever a failed sync may have lost.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 use quorate_cluster_config::{GroupId, ReplicaId};
 use quorate_log_engine::Shortage;
-use quorate_raft::{PartitionReplica, ReplicaRecord, every};
+use quorate_protocol::ReplicaRole;
+use quorate_raft::{ReplicaRecord, every};
+use tokio::time::Instant;
 
 use crate::{Member, open_files, registry::Slot};
 
-/// The interval between attempts.
-const INTERVAL: Duration = Duration::from_secs(3);
+/// The interval of the loop, and the first pause between two attempts. The pause doubles up to [`PAUSE_MAX`].
+const INTERVAL: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// The interval between attempts to start replicas that lack disk space or file descriptors.
+const SHORTAGE_INTERVAL: Duration = Duration::from_secs(3);
+/// Stands for the journal among the attempts. No replica has this ID.
+const JOURNAL: ReplicaId = ReplicaId(0);
+/// The text of `EIO`.
+const IO_ERROR: &str = "(os error 5)";
 
-/// Tries to start such replicas every [`INTERVAL`] while the disk has free space.
-pub(crate) async fn restart_after_shortages(member: Arc<Member>) {
-    let mut warned = false;
-    let mut ticks = every(INTERVAL);
+/// The times of the first and of the next attempt for each replica that has failed recently.
+#[derive(Default)]
+struct Attempts(BTreeMap<ReplicaId, (Instant, Instant)>);
+
+impl Attempts {
+    /// If an attempt is due, records it and returns the time since the first one.
+    fn begin(&mut self, replica: ReplicaId) -> Option<Duration> {
+        let now = Instant::now();
+        let (first, next) = self.0.entry(replica).or_insert((now, now));
+        (now >= *next).then(|| {
+            *next = now + (now - *first).min(PAUSE_MAX);
+            now - *first
+        })
+    }
+}
+
+/// Reopens replicas until the node stops.
+pub(crate) async fn restart_replicas(member: Arc<Member>) {
+    let (mut warned, mut attempts) = (false, Attempts::default());
+    let (mut ticks, mut shortage_ticks) = (every(INTERVAL), every(SHORTAGE_INTERVAL));
     loop {
-        ticks.tick().await;
-        let few_files = open_files::condition(&member);
-        if let Some(condition) = few_files.as_ref().filter(|_| !warned) {
-            tracing::warn!(reason = condition.message, "this node may run out of file descriptors");
+        tokio::select! {
+            _ = ticks.tick() => restart_failed(&member, &mut attempts).await,
+            _ = shortage_ticks.tick() => {
+                let few_files = open_files::condition(&member);
+                if let Some(condition) = few_files.as_ref().filter(|_| !warned) {
+                    tracing::warn!(reason = condition.message, "this node may run out of file descriptors");
+                }
+                warned = few_files.is_some();
+                start_postponed(&member).await;
+            }
         }
-        warned = few_files.is_some();
-        let stopped = member.replicas.out_of_space().len() as u64;
-        member.space.saw_stopped(stopped + u64::from(member.metadata.raft().status().storage_full));
-        if !member.space.has_some() {
+    }
+}
+
+async fn restart_failed(member: &Arc<Member>, attempts: &mut Attempts) {
+    let (metadata, is_low) = (member.metadata.raft().status(), member.space.is_low());
+    member.space.saw_stopped(member.replicas.out_of_space().len() as u64 + u64::from(metadata.storage_full));
+    if !member.space.has_some()
+        || member.healing.probe_error.lock().as_deref().is_some_and(|error| Shortage::told_by(error).is_none())
+    {
+        return attempts.0.clear();
+    }
+    attempts.0.retain(|_, (_, next)| next.elapsed() < PAUSE_MAX);
+    let mut has_failed = false;
+    let can_restart =
+        metadata.failure.is_some() && metadata.damage.is_none() && member.metadata.not_understood().is_none();
+    if can_restart && attempts.begin(member.identity.metadata_replica).is_some() {
+        has_failed |= !restart_metadata(member).await;
+    }
+    let postponed = member.space.postponed();
+    for status in
+        member.replicas.statuses().iter().filter(|status| status.role == ReplicaRole::Failed && !status.in_doubt)
+    {
+        let (replica, slot) = (status.replica, member.replicas.slot(status.replica));
+        let must_wait = match &slot {
+            Some(Slot::Running(stopped)) => {
+                let status = stopped.raft().status();
+                if status.storage_full { is_low } else { status.damage.is_some() }
+            }
+            _ => postponed.contains_key(&replica),
+        };
+        if must_wait || member.metadata.state().is_no_replica_of(replica, status.partition) {
             continue;
         }
-        match member.metadata.revive().await {
-            Ok(true) => tracing::info!("disk space is available again; restarted the metadata replica"),
-            Ok(false) => {}
-            Err(error) => tracing::warn!(%error, "cannot restart the metadata replica; retrying"),
-        }
-        let is_low = member.space.is_low();
-        let postponed = member.space.postponed().into_iter();
-        for (replica, _) in postponed.filter(|(_, shortage)| !is_low || *shortage == Shortage::Files) {
-            if !start(&member, replica).await {
-                // The other replicas would fail for the same reason.
-                break;
+        let Some(failed_for) = attempts.begin(replica) else { continue };
+        let is_overdue = member.healing.config.rebuild_after.is_some_and(|after| failed_for >= after);
+        match slot {
+            Some(Slot::Running(stopped)) => member.replicas.revive(stopped).await,
+            // The disk works, but these files do not.
+            Some(Slot::Refused(failure)) if is_overdue && failure.reason.contains(IO_ERROR) => {
+                member.replicas.doubt(replica, failure)
             }
+            _ => _ = start(member, replica).await,
+        }
+        match member.replicas.has_failed(replica) {
+            true => has_failed = true,
+            false => _ = member.healing.counters.reopens.fetch_add(1, Relaxed),
+        }
+    }
+    // A failed log that was set aside meanwhile would keep the journal out of use.
+    let engine = member.replicas.environment().engine.clone();
+    if (has_failed || engine.stats().writers.journals_out_of_use > 0 && attempts.begin(JOURNAL).is_some())
+        && let Ok(Err(error)) = tokio::task::spawn_blocking(move || engine.replay_failed_logs()).await
+    {
+        tracing::warn!(%error, "cannot replay the journal into a log whose sync has failed; retrying");
+    }
+}
+
+/// Returns true if the replica runs again.
+async fn restart_metadata(member: &Member) -> bool {
+    let restarted = member.metadata.restart().await.unwrap_or_else(|error| {
+        tracing::warn!(%error, "cannot restart the metadata replica; retrying");
+        if error.is_corruption() {
+            member.stop_to_rejoin(&error);
+        }
+        false
+    });
+    if restarted {
+        tracing::info!("restarted the metadata replica");
+        member.healing.counters.reopens.fetch_add(1, Relaxed);
+    }
+    restarted
+}
+
+async fn start_postponed(member: &Arc<Member>) {
+    let (has_some, is_low) = (member.space.has_some(), member.space.is_low());
+    let postponed = member.space.postponed().into_iter();
+    for (replica, _) in postponed.filter(|(_, shortage)| has_some && (!is_low || *shortage == Shortage::Files)) {
+        if !start(member, replica).await {
+            // The other replicas would fail for the same reason.
+            break;
         }
     }
 }
@@ -62,22 +157,8 @@ async fn start(member: &Arc<Member>, replica: ReplicaId) -> bool {
         return true;
     };
     if let Slot::Running(started) = member.replicas.start(&record).await {
-        tracing::info!(%replica, "started a replica that was waiting for disk space or file descriptors");
-        tokio::spawn(initialize_group(started, record));
+        tracing::info!(%replica, "started a replica that could not start before");
+        tokio::spawn(super::reconciler::initialize_group(member.clone(), started, record));
     }
     !member.space.postponed().contains_key(&replica)
-}
-
-/// Initializes the Raft group of a new partition, unless another replica already has. All use the same members.
-async fn initialize_group(replica: Arc<PartitionReplica>, record: ReplicaRecord) {
-    let replica = replica.raft();
-    if record.first_members.is_empty() || !matches!(replica.is_initialized().await, Ok(false)) {
-        return;
-    }
-    match replica.initialize(&record.first_members).await {
-        Ok(()) => _ = replica.stand(&replica.ballot()).await,
-        Err(error) => {
-            tracing::error!(replica = %record.replica, %error, "cannot initialize the Raft group of a partition")
-        }
-    }
 }

@@ -1,0 +1,200 @@
+//! Decides which replicas are rebuilt on other nodes. The time is an argument.
+//!
+//! A rebuild is an ordinary reassignment: it adds a replica before it removes one, and needs the partition's majority. A wrong decision
+//! therefore costs only time and traffic.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use quorate_cluster_config::NodeId;
+use quorate_metadata::{Change, HealingChange, MetadataCommand, MoveStep, Placed, RebuildCause, plan_rebuild};
+
+use super::holds::Outlook;
+use crate::{health::fitness::Action, peers::Fitness};
+
+/// The number of replicas that are rebuilt at once. Holds and free space are checked again before more are started.
+const AT_ONCE: usize = 32;
+/// The time for which a node must work before its rebuild ends.
+const RECOVERED_AFTER: Duration = Duration::from_secs(30);
+/// The delay after a hold has ended, because the nodes of a rack or a maintenance do not all return at once.
+const AFTER_HOLD: Duration = Duration::from_secs(120);
+/// The kind of the condition of an action that needs an operator.
+pub(super) const HELD: &str = "healing_held";
+
+#[derive(Debug, Default)]
+struct Timers {
+    /// Grows while the node does not work, and shrinks while it does. A brief recovery therefore does not restart the wait.
+    broken_for: Duration,
+    working_for: Duration,
+    /// The remaining delay after a hold.
+    held_for: Duration,
+}
+
+/// The state that the metadata leader keeps between decisions. A new leader restarts the waits.
+#[derive(Debug, Default)]
+pub(super) struct Controller {
+    timers: BTreeMap<NodeId, Timers>,
+}
+
+/// The commands to execute in order, and the explanations for operators.
+#[derive(Debug, Default)]
+pub(super) struct Decision {
+    pub(super) commands: Vec<MetadataCommand>,
+    pub(super) actions: Vec<Action>,
+}
+
+/// Returns the reason why the replicas on a node fall behind, if they do.
+fn cause(outlook: &Outlook<'_>, node: NodeId) -> Option<RebuildCause> {
+    match outlook.fitness(node) {
+        Fitness::Fit | Fitness::Recovering | Fitness::Slow => None,
+        Fitness::Partitioned => Some(RebuildCause::Partitioned),
+        Fitness::Full => Some(RebuildCause::Full),
+        // A stalled node does not withdraw if the other disks are hardly better.
+        Fitness::Stalled => outlook.vitals.get(&node)?.is_withdrawn.then_some(RebuildCause::Stalled),
+        Fitness::Failed => Some(RebuildCause::Failed),
+        Fitness::Down => Some(RebuildCause::Down),
+    }
+}
+
+impl Controller {
+    /// `elapsed` is the time since the last decision. `planned` returns the partitions, with their sizes, as they will be placed after
+    /// the current reassignments. `avoided` are the nodes on which new replicas have failed.
+    pub(super) fn decide(
+        &mut self,
+        outlook: &Outlook<'_>,
+        rebuild_after: Duration,
+        elapsed: Duration,
+        planned: impl Fn() -> Vec<Placed>,
+        avoided: &BTreeSet<NodeId>,
+    ) -> Decision {
+        let (state, mut decision, mut has_turn) = (outlook.state, Decision::default(), true);
+        self.timers.retain(|node, _| state.node(*node).is_some());
+        let successors = state.healing().rejoined.keys().filter_map(|node| state.node(*node));
+        let started = successors
+            .filter(|row| row.join_token != 0 && row.leaving.is_none() && outlook.fitness(row.id) != Fitness::Down);
+        decision.commands.extend(started.map(|row| MetadataCommand::Heal(HealingChange::Started(row.id))));
+        for row in state.nodes() {
+            let (node, begun) = (row.id, state.healing().rebuilds.get(&row.id).copied());
+            let timers = self.timers.entry(node).or_default();
+            // The planner empties a node that an administrator removes.
+            let Some(cause) = (if row.leaving.is_some() { begun } else { cause(outlook, node) }) else {
+                (timers.broken_for, timers.working_for) =
+                    (timers.broken_for.saturating_sub(elapsed), timers.working_for + elapsed);
+                if begun.is_some() && timers.working_for >= RECOVERED_AFTER.min(rebuild_after) {
+                    *timers = Timers::default();
+                    let copying = state
+                        .moves()
+                        .filter(|row| row.step < MoveStep::Switching && state.pin_of(row.partition).is_none());
+                    let needless = copying.filter(|row| row.drop.is_some_and(|drop| drop.node == node));
+                    decision
+                        .commands
+                        .extend(needless.map(|row| MetadataCommand::CancelMove { partition: row.partition }));
+                    decision.commands.push(MetadataCommand::Heal(HealingChange::Restore(node)));
+                }
+                continue;
+            };
+            (timers.broken_for, timers.working_for) =
+                ((timers.broken_for + elapsed).min(rebuild_after), Duration::ZERO);
+            // The files of a disk that hung at first must be kept, too.
+            if cause == RebuildCause::Failed && begun.is_some_and(|begun| begun != cause) {
+                decision.commands.push(MetadataCommand::Heal(HealingChange::Rebuild(node, cause)));
+            }
+            let wait = if begun.is_some() { Duration::ZERO } else { rebuild_after - timers.broken_for };
+            let hold =
+                outlook.maintenance(node).map(|why| ("maintenance", why)).or_else(|| Some((HELD, outlook.hold()?)));
+            timers.held_for =
+                if hold.is_some() { AFTER_HOLD.min(rebuild_after) } else { timers.held_for.saturating_sub(elapsed) };
+            let wait = if hold.is_some() || begun.is_some() { wait } else { wait.max(timers.held_for) };
+            let mut show = |kind, message| decision.actions.push(Action { node, kind, message });
+            let not_rebuilt = |why: &str| format!("its replicas are not rebuilt, because {why}");
+            if begun.is_some() && !state.carries(node) {
+                show(
+                    Some("rebuilt"),
+                    "its replicas have been rebuilt on other nodes; repair it, or remove it from the cluster"
+                        .to_owned(),
+                );
+            } else if let Some((kind, why)) = hold {
+                show(wait.is_zero().then_some(kind), not_rebuilt(&why));
+            } else if !wait.is_zero() {
+                show(None, format!("unless it recovers, a rebuild of its replicas is due in {} s", wait.as_secs()));
+            } else {
+                let running = state.moves().filter(|row| row.drop.is_some_and(|drop| drop.node == node)).count();
+                let mut changes = match plan(outlook, node, &planned(), avoided) {
+                    Err(why) if running == 0 => {
+                        show(Some(HELD), not_rebuilt(why));
+                        continue;
+                    }
+                    changes => changes.unwrap_or_default(),
+                };
+                show(
+                    Some("rebuilding"),
+                    format!(
+                        "its replicas are being rebuilt on other nodes, because it is {}; see `quorate cluster tasks`",
+                        cause.name()
+                    ),
+                );
+                if begun.is_none() {
+                    decision.commands.push(MetadataCommand::Heal(HealingChange::Rebuild(node, cause)));
+                }
+                // One node at a time. A node whose remaining replicas cannot be rebuilt leaves the turn to the next.
+                if !changes.is_empty() && std::mem::take(&mut has_turn) && running < AT_ONCE {
+                    changes.truncate(AT_ONCE - running);
+                    decision.commands.push(MetadataCommand::StartMoves { changes });
+                }
+            }
+        }
+        decision
+    }
+}
+
+/// Returns the reassignments that can start, or the reason why a node has replicas for which none can.
+fn plan(
+    outlook: &Outlook<'_>,
+    node: NodeId,
+    planned: &[Placed],
+    avoided: &BTreeSet<NodeId>,
+) -> Result<Vec<Change>, &'static str> {
+    let state = outlook.state;
+    let is_target = |node: &NodeId| {
+        !outlook.fitness(*node).is_unfit()
+            && !avoided.contains(node)
+            && state.node(*node).is_some_and(|row| !row.drained)
+    };
+    let mut room: BTreeMap<NodeId, u64> =
+        outlook.vitals.iter().map(|(node, vitals)| (*node, vitals.room_bytes)).collect();
+    #[cfg(feature = "planted-bugs")]
+    if quorate_planted_bugs::PlantedBug::RebuildIgnoresSpace.is_planted() {
+        room.values_mut().for_each(|room| *room = u64::MAX);
+    }
+    for (placed, add) in planned.iter().filter_map(|placed| Some((placed, state.move_of(placed.partition)?.add?))) {
+        room.entry(add.node).and_modify(|room| *room = room.saturating_sub(placed.bytes));
+    }
+    room.retain(|node, room| is_target(node) && *room > 0);
+    let left: Vec<&Placed> = planned
+        .iter()
+        .filter(|placed| placed.nodes.contains(&node) && state.move_of(placed.partition).is_none())
+        .collect();
+    let free = || left.iter().filter(|placed| placed.pinned.is_none());
+    let ready: BTreeSet<_> = free()
+        .filter(|placed| outlook.has_majority_without(&placed.nodes, node))
+        .map(|placed| placed.partition)
+        .collect();
+    let live: Vec<NodeId> =
+        outlook.vitals.keys().copied().filter(|node| outlook.fitness(*node).stores_records()).collect();
+    let changes = plan_rebuild(planned, &state.loads(&live), node, room, |partition| ready.contains(&partition));
+    #[cfg(feature = "planted-bugs")]
+    if quorate_planted_bugs::PlantedBug::RebuildDropsFirst.is_planted() {
+        return Ok(changes.into_iter().map(|change| Change { add: None, ..change }).collect());
+    }
+    if !changes.is_empty() || left.is_empty() {
+        Ok(changes)
+    } else if !ready.is_empty() {
+        Err("no fit node without a replica of their partitions has room for them; add a node, or free disk space")
+    } else if free().next().is_some() {
+        Err("their partitions have no majority without it; repair the node, or see `quorate topic recover --help`")
+    } else {
+        Err("their partitions are pinned to it; reassign them, or remove the node")
+    }
+}

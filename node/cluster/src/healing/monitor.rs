@@ -1,0 +1,189 @@
+//! The task that assesses this node, and withdraws it while its storage does not work. It never waits for a disk or for Raft.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+
+use quorate_cluster_config::NodeId;
+use quorate_log_engine::Shortage;
+use quorate_protocol::Condition;
+use quorate_raft::{RaftReplica, Role, every};
+use tokio::{task::JoinSet, time::Instant};
+
+use super::{
+    holds, probe,
+    rebuilds::PAUSED,
+    verdict::{self, Evidence, STALLED_AFTER, Verdict},
+};
+use crate::{
+    Member,
+    disk_watch::Sample,
+    health::fitness::Window,
+    peers::{Expulsion, Fitness, Vitals},
+};
+
+const INTERVAL: Duration = Duration::from_millis(500);
+/// The time without a sync after which the disk is probed.
+const IDLE_MAX: Duration = Duration::from_secs(5);
+/// The interval between probes after an error.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Assesses this node until it stops.
+pub(crate) async fn assess_fitness(member: Arc<Member>) {
+    let (mut verdict, mut syncs, mut ticks) = (Verdict::new(Instant::now()), Window::default(), every(INTERVAL));
+    let mut prober = Prober { running: JoinSet::new(), last: Instant::now(), doubts_store: false, troubles: 0 };
+    loop {
+        ticks.tick().await;
+        let (sample, before, metadata) = (member.healing.disk.sample(), member.healing.own(), member.metadata.raft());
+        sample.longest_sync.into_iter().for_each(|time| syncs.record(time));
+        prober.advance(&member, &sample);
+        let waited = sample.oldest.as_ref().map_or(Duration::ZERO, |(_, age)| INTERVAL * *age);
+        let mut own = Vitals {
+            round_trips: member.healing.round_trips(),
+            disk_delay: syncs.p90().unwrap_or_default().max(waited),
+            room_bytes: member.space.available().saturating_sub(member.space.reserve().saturating_mul(2)),
+            leads_metadata: metadata.status().role == Role::Leader,
+            actions: member
+                .healing
+                .actions()
+                .into_iter()
+                .filter(|action| action.kind != Some(PAUSED))
+                .map(|action| (action.node, action.message))
+                .collect(),
+            ..Vitals::default()
+        };
+        let mut others = member.vitals();
+        others.remove(&member.identity.node);
+        verdict.update(evidence(&member, &sample, &own, &others), Instant::now());
+        (own.fitness, own.cause, own.duration) = (verdict.fitness, verdict.cause.clone(), verdict.since.elapsed());
+        let is_broken = own.fitness >= Fitness::Stalled || metadata.status().storage_full;
+        #[cfg(feature = "planted-bugs")]
+        let is_broken = is_broken && !quorate_planted_bugs::PlantedBug::StalledLeaderStays.is_planted();
+        if is_broken {
+            others.retain(|_, peer| verdict::can_rely_on(&own, peer));
+            let partitions = member.replicas.leading();
+            partitions.iter().map(|replica| replica.raft()).chain([metadata]).for_each(|led| abdicate(led, &others));
+            // If all disks are full, clients need every node to read and trim.
+            others.retain(|_, peer| own.fitness >= Fitness::Stalled || peer.fitness != Fitness::Full);
+            // The voters that this node knows may be out of date, so it does not return because one of them fails.
+            own.is_withdrawn = works_without_us(metadata, &others) || before.is_withdrawn && !others.is_empty();
+        }
+        report(&member, &before, &own);
+        member.healing.publish(own);
+    }
+}
+
+fn evidence(member: &Member, sample: &Sample, own: &Vitals, others: &BTreeMap<NodeId, Vitals>) -> Evidence {
+    let (metadata, probe_error) = (member.metadata.raft().status(), member.healing.probe_error.lock().clone());
+    let shortage = probe_error.as_deref().and_then(Shortage::told_by);
+    let stopped = metadata
+        .failure
+        .filter(|_| !metadata.storage_full)
+        .map(|why| format!("its metadata replica has stopped: {why}"));
+    let failed = probe_error.filter(|_| shortage.is_none()).map(|error| format!("its disk has failed: {error}"));
+    let stalled = sample.oldest.as_ref().filter(|(_, age)| INTERVAL * *age >= STALLED_AFTER).map(|(operation, _)| {
+        format!("its disk hangs: a call to {} {} has not returned", operation.name, operation.path.display())
+    });
+    let is_full = member.space.is_low() || member.space.without_room() > 0 || shortage == Some(Shortage::Room);
+    let cut =
+        member.detector.cut_off_from().map(|node| format!("it cannot reach node {node}, although other nodes can"));
+    let slow = verdict::slowness(member.identity.node, own, others).filter(|_| {
+        let fitness = others.iter().map(|(node, vitals)| (*node, vitals.fitness));
+        holds::widespread(&member.metadata.state(), fitness.chain([(member.identity.node, Fitness::Slow)])).is_none()
+    });
+    let signs = [
+        (Fitness::Failed, failed.or(stopped)),
+        (Fitness::Stalled, stalled),
+        (Fitness::Full, is_full.then(|| "its disk is full".to_owned())),
+        (Fitness::Partitioned, cut),
+        (Fitness::Slow, slow.map(str::to_owned)),
+    ];
+    signs.into_iter().filter_map(|(fitness, cause)| Some((fitness, cause?))).collect()
+}
+
+/// Returns true if the voters on these nodes are a majority of the replica's group.
+fn works_without_us(replica: &RaftReplica, reliable: &BTreeMap<NodeId, Vitals>) -> bool {
+    let voters = replica.members().voters;
+    2 * voters.values().filter(|node| reliable.contains_key(node)).count() > voters.len()
+}
+
+/// Gives up a leadership, unless the group needs this node for its majority.
+fn abdicate(replica: &RaftReplica, reliable: &BTreeMap<NodeId, Vitals>) {
+    let voters = replica.members().voters.into_iter();
+    let ranked = voters.filter_map(|(voter, node)| {
+        Some((reliable.get(&node)?.fitness, replica.lag_of(voter)?, rand::random::<u8>(), voter))
+    });
+    if let Some((.., to)) = ranked.min().filter(|_| works_without_us(replica, reliable)) {
+        replica.abdicate(to);
+    }
+}
+
+/// Logs a change, and sets the condition for it. A full disk has its own.
+fn report(member: &Member, before: &Vitals, now: &Vitals) {
+    if (before.fitness, before.is_withdrawn) == (now.fitness, now.is_withdrawn) {
+        return;
+    }
+    let (fitness, cause, withdrawn) = (now.fitness.name(), &now.cause, now.is_withdrawn);
+    match now.fitness.is_unfit() {
+        true => tracing::warn!(fitness, cause, withdrawn, "this node is unfit to lead"),
+        false => tracing::info!(fitness, cause, "this node works again"),
+    }
+    member.healing.counters.demotions.fetch_add((now.fitness.is_unfit() && !before.fitness.is_unfit()).into(), Relaxed);
+    let (kind, advice) = match now.fitness {
+        Fitness::Failed => ("storage_failed", "check the disk and the kernel log"),
+        Fitness::Stalled => ("disk_stalled", "check the disk and the kernel log"),
+        Fitness::Partitioned => ("partitioned", "check the network and the firewalls between them"),
+        Fitness::Slow => ("slow", "check its CPU, memory, disk and network"),
+        _ => return member.task_conditions.set("fitness", None),
+    };
+    let condition = member.unhealthy(kind, format!("{cause}; other nodes lead in its place where they can; {advice}"));
+    member.task_conditions.set("fitness", Some(Condition { unhealthy: now.fitness != Fitness::Slow, ..condition }));
+}
+
+/// Runs one probe at a time.
+struct Prober {
+    running: JoinSet<()>,
+    /// The time of the last probe, or of the last sign that none is needed.
+    last: Instant,
+    doubts_store: bool,
+    /// The engine's count of failures at the last probe.
+    troubles: u64,
+}
+
+impl Prober {
+    fn advance(&mut self, member: &Arc<Member>, sample: &Sample) {
+        drop(self.running.try_join_next());
+        self.doubts_store |= sample.has_store_error;
+        let troubles = member.replicas.environment().engine.troubles();
+        let has_doubts = self.doubts_store || troubles != self.troubles || member.healing.probe_error.lock().is_some();
+        if !has_doubts && sample.longest_sync.is_some() {
+            self.last = Instant::now();
+        }
+        if !self.running.is_empty() || self.last.elapsed() < if has_doubts { RETRY_INTERVAL } else { IDLE_MAX } {
+            return;
+        }
+        (self.last, self.troubles) = (Instant::now(), troubles);
+        let (member, doubts_store) = (member.clone(), std::mem::take(&mut self.doubts_store));
+        self.running.spawn_blocking(move || {
+            let environment = member.replicas.environment();
+            let of_store = doubts_store.then(|| probe::store(environment).err()).flatten();
+            if let Some(error) = of_store.as_ref().filter(|error| error.is_corruption()) {
+                member.stop_to_rejoin(error);
+            }
+            let error = of_store.map(|error| error.to_string()).or_else(|| probe::logs(environment).err());
+            *member.healing.probe_error.lock() = error;
+        });
+    }
+}
+
+impl Member {
+    /// Stops this node after it has found corruption that only a rejoin repairs, unless the cluster still depends on it.
+    pub(crate) fn stop_to_rejoin(&self, error: &impl std::fmt::Display) {
+        if self.healing.is_withdrawn() && self.healing.config.rebuild_after.is_some() {
+            let reason = format!("{error}; start the node again, and it sets its data aside and rejoins the cluster");
+            self.directory.expel(Expulsion::NotUnderstood(reason));
+        }
+    }
+}

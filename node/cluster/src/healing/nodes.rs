@@ -1,0 +1,52 @@
+//! The fitness of every node, as this one knows it.
+
+use std::collections::BTreeMap;
+
+use quorate_cluster_config::NodeId;
+
+use crate::{
+    Member,
+    peers::{Fitness, Vitals},
+};
+
+impl Member {
+    /// Returns the fitness of a node, as far as this one knows.
+    pub(crate) fn fitness_of(&self, node: NodeId) -> Fitness {
+        match node {
+            _ if node == self.identity.node => self.healing.fitness(),
+            _ if !self.peer_statuses.is_up(node) => Fitness::Down,
+            _ => self.healing.reported(node, |vitals| vitals.fitness),
+        }
+    }
+
+    /// Returns the vitals of all nodes, except those that were declared dead.
+    pub(crate) fn vitals(&self) -> BTreeMap<NodeId, Vitals> {
+        let of = |node: NodeId| match self.fitness_of(node) {
+            _ if node == self.identity.node => self.healing.own(),
+            Fitness::Down => Vitals {
+                fitness: Fitness::Down,
+                cause: "it does not respond".to_owned(),
+                duration: self.peer_statuses.last_heard(node).unwrap_or(self.began).elapsed(),
+                ..Vitals::default()
+            },
+            _ => self.healing.reported(node, Vitals::clone),
+        };
+        self.directory.nodes().into_iter().map(|node| (node, of(node))).collect()
+    }
+
+    /// Returns the live nodes, except those that report that they cannot store records.
+    pub(crate) fn storing_nodes(&self) -> Vec<NodeId> {
+        let mut nodes = self.live_nodes();
+        nodes.retain(|node| !(Fitness::Full..=Fitness::Failed).contains(&self.fitness_of(*node)));
+        nodes
+    }
+
+    /// Returns those of these nodes that report no fault, or all of them if there are none.
+    pub(crate) fn fittest(&self, nodes: Vec<NodeId>) -> Vec<NodeId> {
+        // The caller may know of a node that has not been polled yet.
+        let is_fit =
+            |node: &NodeId| matches!(self.fitness_of(*node), Fitness::Fit | Fitness::Recovering | Fitness::Down);
+        let fit: Vec<NodeId> = nodes.iter().copied().filter(is_fit).collect();
+        if fit.is_empty() { nodes } else { fit }
+    }
+}

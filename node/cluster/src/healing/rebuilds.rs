@@ -1,0 +1,96 @@
+//! Runs the controller of rebuilds, as a part of the planner's loop on the metadata leader.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+
+use quorate_cluster_config::NodeId;
+use quorate_metadata::{HealingChange, MetadataCommand, MetadataReply};
+use tokio::time::Instant;
+
+use super::{
+    controller::{Controller, Decision},
+    holds::Outlook,
+};
+use crate::{Cluster, Member, health::fitness::Action, metadata::audited_command::with_audit_record};
+
+/// The most time that one iteration adds to the waits. The other nodes only seem to be down after this one was paused.
+const STEP_MAX: Duration = Duration::from_secs(2);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The rebuilds during one term of the metadata leader.
+#[derive(Debug, Default)]
+pub(crate) struct Rebuilds {
+    controller: Controller,
+    last: Option<Instant>,
+}
+
+impl Rebuilds {
+    /// Decides, and executes the decision. `avoided` are the nodes on which new replicas have failed.
+    pub(crate) async fn advance(&mut self, cluster: &Arc<Cluster>, member: &Arc<Member>, avoided: BTreeSet<NodeId>) {
+        let elapsed = self.last.replace(Instant::now()).map_or(Duration::ZERO, |last| last.elapsed().min(STEP_MAX));
+        let (mut controller, cluster, deciding) =
+            (std::mem::take(&mut self.controller), cluster.clone(), member.clone());
+        let is_calm = member.metadata.state().nodes().all(|row| !member.fitness_of(row.id).is_unfit());
+        let decide = move || (decide(&mut controller, &cluster, &deciding, elapsed, &avoided), controller);
+        // Planning is slow with many partitions.
+        let Ok((decision, controller)) =
+            (if is_calm { Ok(decide()) } else { tokio::task::spawn_blocking(decide).await })
+        else {
+            return;
+        };
+        self.controller = controller;
+        let before = member.healing.rebuilds.lock().replace((Instant::now(), decision.actions.clone()));
+        let is_new =
+            |action: &&Action| action.kind.is_some() && before.as_ref().is_none_or(|(_, all)| !all.contains(action));
+        decision
+            .actions
+            .iter()
+            .filter(is_new)
+            .for_each(|action| tracing::warn!(node = %action.node, "{}", action.message));
+        for command in decision.commands {
+            let command = with_audit_record(member, (None, String::new()), command);
+            match member.execute(&command, Instant::now() + COMMAND_TIMEOUT).await {
+                Ok((MetadataReply::MovesStarted { count }, _)) => {
+                    _ = member.healing.counters.rebuilds.fetch_add(count.into(), Relaxed)
+                }
+                failed @ (Ok((MetadataReply::Refused(_), _)) | Err(_)) => {
+                    return tracing::debug!(?failed, "a step of a rebuild failed; retrying");
+                }
+                Ok(_) => {}
+            }
+        }
+    }
+}
+
+fn decide(
+    controller: &mut Controller,
+    cluster: &Cluster,
+    member: &Member,
+    elapsed: Duration,
+    avoided: &BTreeSet<NodeId>,
+) -> Decision {
+    let state = member.metadata.state();
+    let outlook = Outlook::of(cluster, member, &state);
+    let mut decision = match member.healing.config.rebuild_after {
+        Some(after) => controller.decide(&outlook, after, elapsed, || member.weighed(state.planned()), avoided),
+        // Rebuilds from before the setting was changed end. A damaged node is then removed like any dead one.
+        None => {
+            let end = |node: &NodeId| match state.node(*node).and_then(|row| row.leaving) {
+                None => MetadataCommand::Heal(HealingChange::Restore(*node)),
+                leaving => MetadataCommand::SetLeaving { node: *node, leaving },
+            };
+            Decision { commands: state.healing().rebuilds.keys().map(end).collect(), actions: Vec::new() }
+        }
+    };
+    if outlook.is_paused() {
+        let message = "healing is paused in the whole cluster; see `quorate cluster healing status`".to_owned();
+        decision.actions.push(Action { node: member.identity.node, kind: Some(PAUSED), message });
+    }
+    decision
+}
+
+/// The kind of the condition that the metadata leader reports during a pause.
+pub(super) const PAUSED: &str = "healing_paused";

@@ -1,0 +1,109 @@
+//! Admits a damaged node under new IDs, if the cluster can do without its data.
+
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+
+use quorate_cluster_config::{NodeId, NodeKey};
+use quorate_metadata::{HealingChange, MetadataCommand, PeersRow};
+use quorate_protocol::{PartitionInfo, ReplicaInfo, ReplicaRole};
+use tokio::time::Instant;
+
+use super::{controller::HELD, holds::Outlook};
+use crate::{
+    Cluster, Member,
+    health::fitness::Action,
+    peers::{Fitness, Joined, PeerFailure, Rejoin},
+};
+
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
+/// The minimum time between two rejoins of a machine. A disk that keeps corrupting data must not fill up with copies.
+const REJOIN_INTERVAL_MS: i64 = 24 * 3_600_000;
+
+impl Cluster {
+    /// Handles a request to rejoin. `key` is the key that the caller has presented.
+    pub(crate) async fn admit_successor(
+        &self,
+        request: Rejoin,
+        key: Option<NodeKey>,
+    ) -> Result<(Joined, PeersRow), PeerFailure> {
+        let Rejoin { cluster, old, join } = request;
+        let member = self.member().filter(|member| member.identity.cluster == cluster).ok_or(PeerFailure::NotReady)?;
+        let current = async || match member.refresh_metadata(REFRESH_TIMEOUT).await {
+            true => Ok(member.metadata.state()),
+            false => Err(PeerFailure::NotLeader(None)),
+        };
+        let state = current().await?;
+        let admitted = state.joined_with(join.token).map(|row| row.id);
+        if self.keyring().trusted().is_sealed()
+            && key.and_then(|key| state.peers().owner(key)) != Some(admitted.unwrap_or(old))
+        {
+            return Err(PeerFailure::Refused(format!("it does not have the key of node {old}")));
+        }
+        let outlook = Outlook::of(self, member, &state);
+        if admitted.is_none() {
+            if state.node(old).is_none_or(|row| row.leaving.is_some()) {
+                return Err(PeerFailure::Refused(format!(
+                    "node {old} was removed; start it with an empty data directory and --join"
+                )));
+            }
+            if let Some(why) = hold(member, &outlook, old) {
+                let message = format!("its data is corrupt, and it cannot rejoin yet, because {why}");
+                member
+                    .healing
+                    .rejoins
+                    .lock()
+                    .insert(old, (Instant::now(), Action { node: old, kind: Some(HELD), message }));
+                return Err(PeerFailure::Refused(why));
+            }
+        }
+        let joined =
+            self.add(&MetadataCommand::Heal(HealingChange::Rejoin { old, join, now_ms: outlook.now_ms })).await?;
+        tracing::warn!(%old, new = %joined.node, "a node with corrupt data has rejoined under a new ID");
+        member.healing.rejoins.lock().remove(&old);
+        member.healing.counters.rejoins.fetch_add(admitted.is_none().into(), Relaxed);
+        Ok((joined, PeersRow::clone(current().await?.peers())))
+    }
+}
+
+/// Returns the reason why node `old` cannot be given up now.
+fn hold(member: &Member, outlook: &Outlook<'_>, old: NodeId) -> Option<String> {
+    if member.healing.config.rebuild_after.is_none() {
+        return Some("healing.rebuild_after is off".to_owned());
+    }
+    if let Some(why) = outlook.maintenance(old).or_else(|| outlook.hold()) {
+        return Some(why);
+    }
+    // The damaged directory may be a copy.
+    if outlook.fitness(old) != Fitness::Down
+        || !member.detector.suspects().contains(&old)
+        || member.detector.cut_off_from().is_some()
+    {
+        return Some(format!("node {old} may still be running"));
+    }
+    if outlook
+        .state
+        .healing()
+        .rejoined
+        .get(&old)
+        .is_some_and(|at_ms| outlook.now_ms < at_ms.saturating_add(REJOIN_INTERVAL_MS))
+    {
+        return Some("it has already rejoined in the last 24 hours; replace its disk".to_owned());
+    }
+    let is_intact = |replica: &&ReplicaInfo| {
+        matches!(replica.role, ReplicaRole::Leader | ReplicaRole::Follower)
+            && replica.detail.is_none()
+            && outlook.fitness(replica.node).stores_records()
+    };
+    member.look_at_topics(outlook.state, |_| true).1.iter().find_map(|topic| {
+        let needs_it = |(partition, placed): &(&PartitionInfo, &Vec<_>)| {
+            // A replica that is still being added follows those that are placed.
+            let intact = partition.replicas.iter().take(placed.len()).filter(is_intact).count();
+            partition.replicas.iter().any(|replica| replica.node == old)
+                && (partition.leader.is_none() || 2 * intact <= placed.len())
+        };
+        let (partition, _) = topic.partitions.iter().zip(&outlook.state.topic(topic.id)?.partitions).find(needs_it)?;
+        let (index, name) = (partition.index, &topic.name);
+        Some(format!(
+            "partition {index} of {name} has no intact majority without it; see `quorate topic describe {name}`"
+        ))
+    })
+}

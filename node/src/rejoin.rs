@@ -1,0 +1,74 @@
+//! The steps of a startup that finds corrupt data.
+
+use std::{io, sync::Arc};
+
+use quorate_cluster_config::{HealingConfig, NodeConfig};
+use quorate_log_engine::is_journal_corrupt;
+use quorate_node_cluster::{
+    Rejoiner,
+    data_dir::{DataDir, DataDirError},
+};
+use quorate_raft::{KvBatch, KvStore};
+
+use crate::{error::NodeError, seams::Seams, service_manager, store_format};
+
+fn failed(config: &NodeConfig) -> impl FnOnce(io::Error) -> NodeError {
+    |source| DataDirError::Io { path: config.data_dir.clone(), source }.into()
+}
+
+/// Obtains a new identity if a startup error proves that the node's data is corrupt. Otherwise returns that error.
+pub(crate) async fn ask_if_corrupt(
+    error: NodeError,
+    config: &NodeConfig,
+    healing: &HealingConfig,
+    seams: &Seams,
+    data_dir: &DataDir,
+) -> Result<(), NodeError> {
+    let Ok(Some(mut rejoiner)) = Rejoiner::load(config) else { return Err(error) };
+    let damage = match &error {
+        NodeError::Store(error) if error.is_corruption() => error.to_string(),
+        NodeError::Engine(error) if is_journal_corrupt(error) => error.to_string(),
+        NodeError::Metadata(error) if error.is_corruption() => error.to_string(),
+        NodeError::IdentityLost { .. } if rejoiner.has_same_store(config) => {
+            "the key-value store has lost its rows".to_owned()
+        }
+        _ if error.is_removal() && rejoiner.has_asked() => "found by an earlier startup".to_owned(),
+        _ => return Err(error),
+    };
+    if healing.rebuild_after.is_none() || !rejoiner.is_possible(data_dir) {
+        return Err(error);
+    }
+    // The advice after the semicolon is for a repair by hand.
+    tracing::error!(
+        damage = damage.split("; ").next(),
+        "the data of this node is corrupt; asking the cluster for a new ID"
+    );
+    service_manager::ready();
+    rejoiner
+        .ask(config, data_dir, seams.net.clone(), seams.build, service_manager::status)
+        .await
+        .map_err(failed(config))
+}
+
+/// Opens the key-value store, and reads all of it to find corruption. For a node that has been admitted under a new ID, it first
+/// sets the old files aside. Blocks.
+pub(crate) fn open_store(
+    config: &NodeConfig,
+    seams: &Seams,
+    data_dir: &DataDir,
+) -> Result<Arc<dyn KvStore>, NodeError> {
+    let mut rejoiner = Rejoiner::load(config).map_err(failed(config))?;
+    let is_cleared = rejoiner
+        .as_mut()
+        .map_or(Ok(false), |rejoiner| rejoiner.clear(config, data_dir, &*seams.vfs))
+        .map_err(failed(config))?;
+    let store = seams.store.open(&data_dir.store())?;
+    let rows = store.scan(&[])?;
+    if let Some(mut rejoiner) = rejoiner.filter(|_| is_cleared) {
+        // A store that is not kept in the directory still has its rows.
+        store.write(rows.into_iter().fold(KvBatch::default(), |batch, (key, _)| batch.delete(key)))?;
+        store_format::check(&store, false)?;
+        rejoiner.finish(config, data_dir, &store).map_err(failed(config))?;
+    }
+    Ok(store)
+}
