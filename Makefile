@@ -108,9 +108,11 @@ chaos-tests:
 	@$(MAKE) --no-print-directory test SUITE=chaos-tests/tests/faults
 
 # Nodes are killed, paused and partitioned while producers and consumers run; the history is checked at the end.
+# In the second run, each fault lasts until the cluster has coped with it.
 SEED ?= 1
 chaos: chaos-tests
 	"$(BIN)/quorate-chaos" run --profile quick --transactions --key-streams --archive --seed $(SEED)
+	"$(BIN)/quorate-chaos" run --seconds 10 --nemesis kill --nodes 4 --lasting --seed $(SEED)
 
 # BASELINE is a directory with the binaries of the last release.
 mixed-versions: programs

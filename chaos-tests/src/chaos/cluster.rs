@@ -322,6 +322,18 @@ impl ChaosCluster {
         Ok(self.nodes.len() as u64)
     }
 
+    /// Gives a node that has rejoined under the next ID that number. A node that never runs takes its old one.
+    pub(super) fn renumber(&mut self, old: u64) -> u64 {
+        let (at, new) = (old as usize - 1, self.nodes.len() as u64 + 1);
+        let (endpoint, directory) = (self.endpoints[at], self.directory.join(format!("node-{new}")));
+        let mut gone = Node::new(self.shape.kind, &directory, (endpoint.client, endpoint.peer), WayIn::Standby);
+        (gone.host, gone.advertise) = (self.nodes[at].host, self.nodes[at].advertise.clone());
+        let rejoined = std::mem::replace(&mut self.nodes[at], gone);
+        self.nodes.push(rejoined);
+        self.endpoints.push(endpoint);
+        new
+    }
+
     /// Returns the numbers of the running nodes.
     pub(super) fn running(&self) -> BTreeSet<u64> {
         (1..).zip(&self.nodes).filter(|(_, node)| node.is_running()).map(|(number, _)| number).collect()

@@ -33,7 +33,7 @@ mod verdict;
 mod workload;
 
 pub use cluster::{ChaosCluster, Network, Shape};
-pub use control_plane::Procedure;
+pub use control_plane::{LastingFault, Procedure};
 pub use options::{NODES, NODES_MAX, Profile, RunOptions, Simulated, TOPICS};
 pub use replica_logs::{log_directory, segment_files};
 pub use results::Results;

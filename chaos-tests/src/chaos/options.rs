@@ -12,7 +12,7 @@ use serde::Deserialize;
 
 use super::{
     cluster::Network,
-    control_plane::Procedure,
+    control_plane::{LastingFault, Procedure},
     nemesis::{NemesisKind, Pace, Role},
 };
 use crate::{harness::NodeKind, history::ClientKind};
@@ -50,6 +50,8 @@ pub struct RunOptions {
     pub seed: u64,
     /// The kinds of faults to inject, each at least once.
     pub nemeses: Vec<NemesisKind>,
+    /// The faults that follow those, one at a time, and do not heal.
+    pub lasting: Vec<LastingFault>,
     /// The duration of the fault phase.
     pub faults_for: Duration,
     /// The frequency and the targets of faults.
@@ -156,6 +158,8 @@ struct Asked {
     archive: Option<serde_json::Value>,
     faults: Vec<(String, u64)>,
     #[serde(default)]
+    lasting: Vec<LastingFault>,
+    #[serde(default)]
     command: String,
 }
 
@@ -190,6 +194,7 @@ impl RunOptions {
             key_streams: has_key_streams,
             archive,
             faults,
+            lasting,
             command,
         } = asked.map_err(|why| format!("{}: {why}", path.display()))?;
         if command.starts_with("make simulate") {
@@ -214,6 +219,7 @@ impl RunOptions {
         Ok(Self {
             seed,
             nemeses,
+            lasting,
             faults_for: Duration::from_secs(seconds),
             pace,
             size,
@@ -276,10 +282,11 @@ impl RunOptions {
         let transactions = if self.transactions.is_empty() { "" } else { " --transactions" };
         let key_streams = if self.has_key_streams { " --key-streams" } else { "" };
         let archive = if self.has_archive { " --archive" } else { "" };
+        let lasting: String = self.lasting.iter().map(|fault| format!(" --lasting {}", fault.name())).collect();
         // The rate of the clients depends on the build.
         let build = if quorate_cluster_config::UNOPTIMIZED_NOTICE.is_some() { "" } else { " --profile checked" };
         format!(
-            "cargo run{build} -p quorate-chaos-tests -- run --seed {} --nemesis {nemeses} --seconds {}{every}{role}{overlap}{size}{netns}{nodes}{clients}{secure}{compaction}{transactions}{key_streams}{archive}",
+            "cargo run{build} -p quorate-chaos-tests -- run --seed {} --nemesis {nemeses} --seconds {}{every}{role}{overlap}{size}{netns}{nodes}{clients}{secure}{compaction}{transactions}{key_streams}{archive}{lasting}",
             self.seed,
             self.faults_for.as_secs()
         )

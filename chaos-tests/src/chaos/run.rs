@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use super::{
     archive::{self, Backup},
     cluster::{ChaosCluster, Network, PARTITIONS_PER_TOPIC, Shape, connect, topic_name},
-    control_plane::ControlPlane,
+    control_plane::{ControlPlane, REBUILD_AFTER},
     defects::Defects,
     drain::drain,
     healed::{read_to_the_end, recovered, writable},
@@ -65,6 +65,7 @@ pub async fn run(options: &RunOptions) -> io::Result<Verdict> {
         has_key_streams: options.has_key_streams,
         archive: options.has_archive.then(Default::default),
         nemeses: options.nemeses.clone(),
+        lasting: options.lasting.clone(),
         is_simulated: options.simulated.is_some(),
         results: results.directory().to_owned(),
         command: options.command(),
@@ -76,6 +77,9 @@ pub async fn run(options: &RunOptions) -> io::Result<Verdict> {
     settings.extend(options.simulated.iter().flat_map(|simulated| simulated.settings.clone()));
     settings.extend(Choices::of(options).into_iter().flat_map(Choices::settings));
     settings.extend(Streams::settings(options));
+    if !options.lasting.is_empty() {
+        settings.push(("QUORATE_HEALING__REBUILD_AFTER".to_owned(), format!("{REBUILD_AFTER:?}")));
+    }
     settings.extend(archive::settings(options, results.directory())?);
     let shape = Shape { kind: options.nodes, network: options.network, segment_bytes: SEGMENT_BYTES, settings };
     match ChaosCluster::start(options.size, shape, results.directory()).await {
@@ -179,7 +183,7 @@ async fn phases(
     }
     let injector = Injector::new(cluster, &observer, recorder, defects).await?;
     let injector = injector.aiming_at(transactions.as_ref().map(Transactions::commits).unwrap_or_default());
-    let Injected { journal, damaged, failed, undone } = injector.run(&plan, options.simulated.is_none()).await;
+    let Injected { journal, damaged, mut failed, undone } = injector.run(&plan, options.simulated.is_none()).await;
     if let Some(backup) = &mut backup {
         backup.pause().await;
     }
@@ -191,11 +195,13 @@ async fn phases(
     drop(observer);
 
     facts.recovery = recovered(&client, &options.topics(), &workload, recorder, defects).await;
+    // Lasting faults and procedures delay syncs. Sealing segments would then overload the disks.
+    set_short_segments(options, &client, false).await?;
+    let producers: Vec<u32> = workload.kafka_producers().collect();
+    failed.extend(control_plane.lasting_faults(cluster, recorder, &producers, &damaged).await?);
     if let Some(transactions) = &mut transactions {
         transactions.stop().await;
     }
-    // The procedures delay syncs. Sealing segments would then overload the disks.
-    set_short_segments(options, &client, false).await?;
     control_plane.after_faults(cluster, recorder, &damaged).await?;
     if let Some(compacted) = &mut compacted {
         compacted.stop_writing().await;

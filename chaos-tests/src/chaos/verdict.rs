@@ -72,6 +72,8 @@ pub struct Verdict {
     pub by_clients: BTreeMap<ClientKind, Done>,
     /// The number of installed faults, by kind.
     pub faults: Vec<(NemesisKind, usize)>,
+    /// The faults that did not heal.
+    pub lasting: Vec<super::LastingFault>,
     /// A summary of each procedure of the operator.
     pub procedures: Vec<String>,
     /// The longest time without an acknowledged write on any partition.
@@ -129,6 +131,7 @@ pub(super) struct Facts {
     pub(super) is_simulated: bool,
     pub(super) nemeses: Vec<NemesisKind>,
     pub(super) journal: Vec<Entry>,
+    pub(super) lasting: Vec<super::LastingFault>,
     pub(super) procedures: Vec<String>,
     pub(super) leaders: Vec<Led>,
     pub(super) leader_changes: usize,
@@ -179,6 +182,7 @@ impl Verdict {
             counts: report.counts,
             by_clients: report.clients,
             faults,
+            lasting: facts.lasting,
             procedures: facts.procedures,
             longest_gap: facts.gaps.0,
             longest_gap_of_a_partition: facts.gaps.1,

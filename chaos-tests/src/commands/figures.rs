@@ -194,6 +194,7 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
         let mut rows = Vec::new();
         for hold in HOLDS.into_iter().filter(|_| is_asked(Part::Faults)) {
             let options = RunOptions {
+                lasting: Vec::new(),
                 seed: if hold.long { LONG_SEED } else { arguments.seed },
                 nemeses: vec![hold.kind],
                 faults_for: if hold.long { LONG_FOR } else { Duration::from_secs(arguments.seconds) },

@@ -13,7 +13,7 @@ use quorate_chaos_tests::{
     node_faults::{FAULTS, FaultyClock, FaultyVfs, Watched},
     power_loss::{HOLD_SYNC, PowerLossVfs},
 };
-use quorate_cluster_config::{LogLines, NodeConfig, Sources};
+use quorate_cluster_config::{Loaded, LogLines, NodeConfig, Sources};
 use quorate_node::OpenArchive;
 use quorate_node::{Build, Expulsion, Node, Seams, end_process_after, runtime_builder};
 use tokio::signal::unix::{SignalKind, signal};
@@ -74,7 +74,7 @@ fn serve(args: Arguments) -> Result<(), Box<dyn std::error::Error>> {
     ];
     let flags = flags.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect();
     let sources = Sources { flags, ..Sources::default() };
-    let config = NodeConfig::load(&sources.with_process_environment())?.config;
+    let (Loaded { config, .. }, extended) = NodeConfig::load_extended(&sources.with_process_environment())?;
     let filter =
         EnvFilter::try_from_env("QUORATE_LOG_FILTER").unwrap_or_else(|_| EnvFilter::new("info,openraft=error"));
     let log = || LogLines(io::stderr());
@@ -97,7 +97,7 @@ fn serve(args: Arguments) -> Result<(), Box<dyn std::error::Error>> {
     runtime.block_on(async {
         let mut terminate = signal(SignalKind::terminate())?;
         let node = tokio::select! {
-            node = Node::start(config, seams) => Some(node?),
+            node = Node::start_extended(config, seams, extended) => Some(node?),
             _ = terminate.recv() => None,
         };
         let Some(node) = node else {

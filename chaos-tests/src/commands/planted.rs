@@ -4,6 +4,7 @@ use std::{io, num::NonZero, ops::ControlFlow, path::PathBuf, process::ExitCode};
 
 use clap::{Args, builder::PossibleValuesParser, builder::TypedValueParser};
 use quorate_chaos_tests::{
+    chaos::LastingFault,
     history::ClientKind,
     simulation::{Limits, Run, SECONDS, Simulator, scenario},
 };
@@ -113,7 +114,33 @@ fn signs(bug: PlantedBug) -> &'static [&'static str] {
         PlantedBug::UploadsUncommitted => &["differs from the original at"],
         PlantedBug::GroupsCutLast => &["is ahead of its records"],
         PlantedBug::PointIgnoresMarkers => &["a transaction is torn"],
+        PlantedBug::UnfitLeaderStays => &["the faulty node leads nothing"],
+        // Its leaders may be voted out, but a node that does not withdraw is not rebuilt.
+        PlantedBug::StalledLeaderStays => &["the faulty node leads nothing", "their full number of replicas"],
+        PlantedBug::RebuildDropsFirst => &["before its replacement was ready"],
+        PlantedBug::RebuildIgnoresWidespread
+        | PlantedBug::RebuildIgnoresMaintenance
+        | PlantedBug::RebuildIgnoresSpace => &["although healing must wait"],
+        PlantedBug::RebuildDeletesFiles => &["the files of a failed disk were deleted"],
+        PlantedBug::RejoinKeepsId => &["the damaged node has a new ID"],
+        PlantedBug::NoProbation => &["leadership has returned too early"],
     }
+}
+
+/// Returns the lasting faults without which a bug has no effect.
+fn lasting(bug: PlantedBug) -> Option<Vec<LastingFault>> {
+    Some(match bug {
+        PlantedBug::UnfitLeaderStays => vec![LastingFault::FullDisk, LastingFault::Stutter],
+        PlantedBug::StalledLeaderStays => vec![LastingFault::HungDisk],
+        PlantedBug::RebuildDropsFirst => vec![LastingFault::Dead],
+        PlantedBug::RebuildIgnoresWidespread => vec![LastingFault::Widespread],
+        PlantedBug::RebuildIgnoresMaintenance => vec![LastingFault::Drained, LastingFault::Paused],
+        PlantedBug::RebuildIgnoresSpace => vec![LastingFault::NoRoom],
+        PlantedBug::RebuildDeletesFiles => vec![LastingFault::FailedDisk],
+        PlantedBug::RejoinKeepsId => vec![LastingFault::DamagedMetadata],
+        PlantedBug::NoProbation => vec![LastingFault::FullDisk],
+        _ => return None,
+    })
 }
 
 /// The result of one run.
@@ -172,8 +199,15 @@ fn search_all(arguments: &Arguments, output: Format) -> io::Result<Vec<Row>> {
     for bug in bugs {
         let (clients, has_transactions) = (arguments.clients.clone(), Some(bug.needs_transactions()));
         let (has_key_streams, has_archive) = (Some(bug.needs_key_streams()), Some(bug.needs_archive()));
-        let limits =
-            Limits { seconds: SECONDS, clients, has_transactions, has_key_streams, has_archive, ..Limits::default() };
+        let limits = Limits {
+            seconds: SECONDS,
+            lasting: lasting(bug),
+            clients,
+            has_transactions,
+            has_key_streams,
+            has_archive,
+            ..Limits::default()
+        };
         let simulator = simulator(limits, arguments.results.clone())?;
         let row = search(&simulator, bug, arguments)?;
         let control = (row.found && !arguments.no_controls).then(|| simulator.run(row.seed)).transpose()?;

@@ -5,7 +5,7 @@ use std::{ffi::OsString, io, path::PathBuf, process::ExitCode, time::Duration};
 use clap::{Args, builder::PossibleValuesParser, builder::TypedValueParser};
 use quorate_chaos_tests::{
     chaos::{
-        self, NODES, NODES_MAX, Network, Outcome, Profile, RunOptions, Verdict,
+        self, LastingFault, NODES, NODES_MAX, Network, Outcome, Profile, RunOptions, Verdict,
         nemesis::{NemesisKind, Pace, Role},
     },
     harness::NodeKind,
@@ -47,6 +47,9 @@ pub(crate) struct Arguments {
     /// The faults to inject, each at least once [default: all; see `quorate-chaos list`]
     #[arg(long, value_name = "KIND,…", value_delimiter = ',', value_parser = nemesis_parser())]
     nemesis: Vec<NemesisKind>,
+    /// Afterward, inject these faults one at a time, and heal each only once the cluster has coped with it [without a value: all]
+    #[arg(long, value_name = "FAULT,…", value_delimiter = ',', num_args = 0.., conflicts_with = "shipped")]
+    lasting: Option<Vec<LastingFault>>,
     /// The average time between the starts of two faults, including the healing and the quiet period after each
     #[arg(long, value_name = "TIME", default_value = "3500ms", value_parser = pace_parser)]
     every: Duration,
@@ -144,9 +147,12 @@ impl Arguments {
         let results = self.results.clone().unwrap_or_else(default_results);
         let pace = Pace { every: self.every, role: self.role, overlap: !self.no_overlap };
         let has_transactions = self.transactions || nemeses.contains(&NemesisKind::MidCommit);
+        let mut lasting = LastingFault::available(false, size);
+        lasting.retain(|fault| self.lasting.as_ref().is_some_and(|asked| asked.is_empty() || asked.contains(fault)));
         let run = |seed| RunOptions {
             seed,
             nemeses: nemeses.clone(),
+            lasting: lasting.clone(),
             faults_for,
             pace,
             size,
@@ -187,6 +193,11 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
         eprintln!(
             "quorate-chaos: {kind} needs proxies, which are not used with --netns; omit either this nemesis or --netns"
         );
+        return ExitCode::from(2);
+    }
+    let available = LastingFault::available(false, arguments.nodes);
+    if let Some(fault) = arguments.lasting.iter().flatten().find(|fault| !available.contains(fault)) {
+        eprintln!("quorate-chaos: {} needs more nodes or a simulated run; see --help", fault.name());
         return ExitCode::from(2);
     }
     if arguments.is_without_kafka() && arguments.clients.contains(&ClientKind::Kafka) {

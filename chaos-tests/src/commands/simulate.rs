@@ -13,7 +13,7 @@ use std::{
 
 use clap::Args;
 use quorate_chaos_tests::{
-    chaos::{self, Outcome, Procedure, nemesis::NemesisKind},
+    chaos::{self, LastingFault, Outcome, Procedure, nemesis::NemesisKind},
     harness::children_cpu_time,
     history::ClientKind,
     simulation::{Limits, Run, SECONDS, Simulator, scenario},
@@ -62,6 +62,9 @@ pub(crate) struct Arguments {
     /// The procedures with which an operator checks the control plane [default: chosen by the seed]
     #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
     procedure: Vec<Procedure>,
+    /// Instead of the procedures, inject one of these faults, and heal it only once the cluster has coped with it [without a value: any]
+    #[arg(long, value_name = "FAULT,…", value_delimiter = ',', num_args = 0.., conflicts_with = "procedure")]
+    lasting: Option<Vec<LastingFault>>,
     /// Skip the procedures and the final rebalance, which take much of a seed's CPU time
     #[arg(long, conflicts_with = "procedure")]
     no_procedures: bool,
@@ -127,6 +130,7 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
         seconds: arguments.seconds,
         nemeses: arguments.nemesis.clone(),
         clients: arguments.clients.clone(),
+        lasting: arguments.lasting.clone(),
         procedures: (arguments.no_procedures || !arguments.procedure.is_empty()).then(|| arguments.procedure.clone()),
         has_compaction: (arguments.compaction || arguments.no_compaction).then_some(arguments.compaction),
         has_transactions: (arguments.transactions || arguments.no_transactions).then_some(arguments.transactions),

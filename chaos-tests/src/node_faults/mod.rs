@@ -19,6 +19,8 @@ pub use vfs::FaultyVfs;
 
 /// The file in the data directory that lists the current faults. Without it there are none.
 pub const FAULTS: &str = "faults.json";
+/// The free space of a disk that is nearly full.
+pub(crate) const NEARLY_FULL_FREE_BYTES: u64 = quorate_cluster_config::limits::RESERVE_BYTES_DEFAULT * 3 / 2;
 /// The polling interval for the file.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
@@ -34,8 +36,16 @@ pub struct NodeFaults {
     pub writes_fail: bool,
     /// Reads fail.
     pub reads_fail: bool,
-    /// The disk is full.
+    /// The free space is below the node's reserve.
     pub full: bool,
+    /// The free space is between the reserve and twice the reserve.
+    pub nearly_full: bool,
+    /// Writes that need space fail.
+    pub no_space: bool,
+    /// Writes to the key-value store of a simulated node fail.
+    pub store_fails: bool,
+    /// Flushes of the key-value store of a simulated node hang.
+    pub store_hangs: bool,
     /// The time by which the clock is ahead, in milliseconds; negative if it is behind.
     pub clock_offset_ms: i64,
 }
@@ -50,6 +60,10 @@ impl NodeFaults {
             writes_fail: self.writes_fail || other.writes_fail,
             reads_fail: self.reads_fail || other.reads_fail,
             full: self.full || other.full,
+            nearly_full: self.nearly_full || other.nearly_full,
+            no_space: self.no_space || other.no_space,
+            store_fails: self.store_fails || other.store_fails,
+            store_hangs: self.store_hangs || other.store_hangs,
             clock_offset_ms: self.clock_offset_ms.saturating_add(other.clock_offset_ms),
         }
     }
@@ -74,13 +88,17 @@ impl NodeFaults {
 /// For example `syncs fail, the clock is 20 s ahead`.
 impl fmt::Display for NodeFaults {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { sync_delay_ms, syncs_fail, writes_fail, reads_fail, full, clock_offset_ms } = *self;
+        let Self { sync_delay_ms, syncs_fail, writes_fail, reads_fail, full, clock_offset_ms, .. } = *self;
         let faults = [
             (sync_delay_ms > 0).then(|| format!("syncs take {sync_delay_ms} ms longer")),
             syncs_fail.then(|| "syncs fail".to_owned()),
             writes_fail.then(|| "writes fail".to_owned()),
             reads_fail.then(|| "reads fail".to_owned()),
             full.then(|| "the disk is full".to_owned()),
+            self.nearly_full.then(|| "the disk is nearly full".to_owned()),
+            self.no_space.then(|| "writes find no space".to_owned()),
+            self.store_fails.then(|| "the store fails".to_owned()),
+            self.store_hangs.then(|| "the store hangs".to_owned()),
             (clock_offset_ms != 0).then(|| format!("the clock is {} s ahead", clock_offset_ms / 1_000)),
         ];
         formatter.write_str(&faults.into_iter().flatten().collect::<Vec<_>>().join(", "))

@@ -41,9 +41,14 @@ fn check(fails: bool) -> io::Result<()> {
     if fails { Err(io::Error::from_raw_os_error(rustix::io::Errno::IO.raw_os_error())) } else { Ok(()) }
 }
 
+fn check_space(is_exhausted: bool) -> io::Result<()> {
+    if is_exhausted { Err(rustix::io::Errno::NOSPC.into()) } else { Ok(()) }
+}
+
 impl Vfs for FaultyVfs {
     fn create(&self, path: &Path) -> io::Result<Arc<dyn VfsFile>> {
         check(self.faults.now().writes_fail)?;
+        check_space(self.faults.now().no_space)?;
         Ok(self.file(self.inner.create(path)?))
     }
 
@@ -86,7 +91,11 @@ impl Vfs for FaultyVfs {
 
     fn available_bytes(&self, directory: &Path) -> io::Result<u64> {
         let available = self.inner.available_bytes(directory)?;
-        Ok(if self.faults.now().full { 0 } else { available })
+        Ok(match self.faults.now() {
+            faults if faults.full || faults.no_space => 0,
+            faults if faults.nearly_full => super::NEARLY_FULL_FREE_BYTES,
+            _ => available,
+        })
     }
 
     fn directory_exists(&self, directory: &Path) -> bool {
@@ -97,6 +106,8 @@ impl Vfs for FaultyVfs {
 impl VfsFile for FaultyFile {
     fn write_all_at(&self, slices: &[IoSlice<'_>], position: u64) -> io::Result<()> {
         check(self.faults.now().writes_fail)?;
+        let end = position + slices.iter().map(|slice| slice.len() as u64).sum::<u64>();
+        check_space(self.faults.now().no_space && end > self.inner.size()?.next_multiple_of(4096))?;
         self.inner.write_all_at(slices, position)
     }
 

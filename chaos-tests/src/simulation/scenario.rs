@@ -6,7 +6,7 @@ use quorate_faulty_vfs::SplitMix64;
 
 use crate::{
     chaos::{
-        Network, Procedure, RunOptions, Simulated,
+        LastingFault, Network, Procedure, RunOptions, Simulated,
         nemesis::{NemesisKind, Pace},
     },
     harness::NodeKind,
@@ -43,6 +43,8 @@ pub struct Limits {
     pub clients: Vec<ClientKind>,
     /// The procedures of the operator, which may be none.
     pub procedures: Option<Vec<Procedure>>,
+    /// The lasting faults of which each run has one instead of procedures. If the list is empty, they are all faults.
+    pub lasting: Option<Vec<LastingFault>>,
     /// True if every run has a compacted topic, and false if none has.
     pub has_compaction: Option<bool>,
     /// True if every run has transactions, and false if none has.
@@ -77,6 +79,10 @@ impl Limits {
             self.has_key_streams.map(|is_on| if is_on { "--key-streams" } else { "--no-key-streams" }.to_owned()),
             self.has_archive.map(|is_on| if is_on { "--archive" } else { "--no-archive" }.to_owned()),
             faults,
+            self.lasting.as_ref().map(|faults| {
+                list("lasting", faults.iter().map(|fault| fault.name()).collect())
+                    .unwrap_or_else(|| "--lasting".to_owned())
+            }),
         ];
         let fixed = ["simulate".to_owned(), format!("--seed={seed}"), format!("--seconds={}", self.seconds)];
         fixed.into_iter().chain(optional.into_iter().flatten()).collect()
@@ -119,7 +125,14 @@ fn transactions(seed: u64, limits: &Limits) -> Vec<ClientKind> {
 #[must_use]
 pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
     let random = &mut SplitMix64::stream(seed, STREAM);
-    let size = one_of(random, &[3, 3, 3, 3, 4, 5]);
+    let lasting =
+        limits.lasting.clone().map(|asked| if asked.is_empty() { LastingFault::available(true, 5) } else { asked });
+    // In turn, so that a few consecutive seeds cover all of them.
+    let lasting = lasting.map(|faults| faults[(seed % faults.len() as u64) as usize]);
+    let size = match lasting {
+        Some(fault) => one_of(random, &[3, 3, 4, 4, 4, 5]).max(fault.nodes_min()),
+        None => one_of(random, &[3, 3, 3, 3, 4, 5]),
+    };
     let transactions = transactions(seed, limits);
     let fits = |kind: &NemesisKind| kind.nodes_min() <= size && *kind != NemesisKind::MidCommit;
     let mut kinds: Vec<_> = NemesisKind::ALL.into_iter().filter(fits).collect();
@@ -156,7 +169,11 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
         latency: Duration::from_millis(one_of(random, &[0, 0, 1, 5])),
         has_bulk_writes: (random.chance(1, 3) && !is_light) || has_damage,
         faults: limits.faults.clone(),
-        procedures: limits.procedures.clone().unwrap_or_else(|| Procedure::of_seed(seed)),
+        procedures: limits
+            .procedures
+            .clone()
+            .or(lasting.map(|_| Vec::new()))
+            .unwrap_or_else(|| Procedure::of_seed(seed)),
         command: limits.command(seed),
     };
     let has_feature =
@@ -168,6 +185,7 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
         pace: Pace { every: Duration::from_millis(one_of(random, &[1_500, 3_000, 5_000])), ..Pace::default() },
         size: nemeses.iter().map(|kind| kind.nodes_min()).fold(size, u16::max),
         nemeses,
+        lasting: Vec::from_iter(lasting),
         network: Network::Memory,
         clients: clients.to_vec(),
         // A restored cluster has another CA, which the clients of a run do not know.

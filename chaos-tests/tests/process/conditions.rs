@@ -125,7 +125,7 @@ async fn a_node_that_cannot_serve_clients_says_so_wherever_it_is_asked() {
     })
     .await;
     let (status, why) = get(http[1], "/readyz").await.unwrap();
-    assert!(status == 503 && why.contains("restart the node"), "{status} {why}");
+    assert!(status == 503 && why.contains("it restarts automatically"), "{status} {why}");
     // They may still be opening the replicas of the last topic.
     until("the others are well", TOLD_WITHIN, async || {
         let (status, why) = get(http[2], "/readyz").await?;

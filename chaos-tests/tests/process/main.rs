@@ -26,6 +26,8 @@ mod recovery;
 mod refused_start;
 mod released;
 mod secure;
+#[cfg(target_os = "linux")]
+mod store_faults;
 mod timestamps;
 mod unauthenticated;
 mod unresponsive;

@@ -34,6 +34,6 @@ async fn a_leader_that_reads_damage_for_a_follower_runs_again_after_the_repair()
     assert!(info.partitions[0].replicas.iter().all(|replica| replica.log_end_offset == 32), "{info:?}");
     if quorate_testing::simulation::is_simulated() {
         let log = cluster.nodes[leader.0 as usize - 1].log();
-        assert!(log.contains("its log has been repaired; restarting"), "{log}");
+        assert!(log.contains("restarting a stopped replica"), "{log}");
     }
 }

@@ -10,6 +10,7 @@ mod drain;
 mod erasure;
 mod groups;
 mod hand_over;
+mod healing;
 mod held_sync;
 mod key_streams;
 mod leader_loss;

@@ -1,11 +1,11 @@
 //! A cluster without faults settles: its tasks end, and its replicas and leaders are balanced.
 //!
-//! Replicas are balanced only on request or after a join. Leaders are balanced automatically, but only while the metadata
-//! does not change.
+//! Replicas are balanced only on request or after a join. Leaders are balanced automatically, once a node that was unfit
+//! has passed its probation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate::{Client, ClusterInfo, PartitionInfo};
+use quorate::{Client, ClusterInfo, HealingRequest, PartitionInfo};
 
 use super::operator::{Operator, TASKS_MAX, failed};
 use crate::harness::eventually;
@@ -49,6 +49,11 @@ impl Operator<'_> {
 
     /// Rebalances the cluster and waits until replicas and leaders are balanced. No client may create or delete topics.
     pub(super) async fn balance(&self) -> Result<(), String> {
+        let fit = async || match self.client.healing(HealingRequest::Status).await.map_err(failed)?.nodes.pop() {
+            Some(node) => Err(format!("{node:?}")),
+            None => Ok(()),
+        };
+        eventually("all nodes are fit", TASKS_MAX, fit).await?;
         self.client.rebalance().await.map_err(failed)?;
         self.wait_until_replicas_balanced(1).await?;
         let balanced = async || {

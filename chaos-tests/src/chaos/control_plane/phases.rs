@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate::ReplicaId;
+use quorate_faulty_vfs::SplitMix64;
 
 use super::{Procedure, operator::Operator};
 use crate::{
@@ -10,7 +11,7 @@ use crate::{
     history::Recorder,
 };
 
-/// The control plane checks of one run. They do nothing unless the run is simulated, and end with its first defect.
+/// The control plane checks of one run. They end with its first defect. A real run has only its lasting faults.
 #[derive(Debug)]
 pub(in crate::chaos) struct ControlPlane<'a> {
     pub(in crate::chaos) options: &'a RunOptions,
@@ -50,6 +51,38 @@ impl ControlPlane<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Lets the cluster outlast each lasting fault of the run. `producers` are those that must each resume. Returns the victims.
+    pub(in crate::chaos) async fn lasting_faults(
+        &mut self,
+        cluster: &mut ChaosCluster,
+        recorder: &Recorder,
+        producers: &[u32],
+        damaged: &BTreeSet<(u64, ReplicaId)>,
+    ) -> Result<BTreeSet<u64>, String> {
+        let (mut victims, mut rejoined) = (BTreeSet::new(), BTreeSet::new());
+        for fault in self.options.lasting.iter().take_while(|_| self.defects.is_empty()) {
+            let mut operator = Operator::new(cluster, self.defects).await?;
+            (operator.recorder, operator.random) =
+                (Some(recorder), SplitMix64::stream(!self.options.seed, *fault as u64));
+            operator.bad_disk = damaged.iter().map(|(node, _)| *node).find(|node| operator.members.contains(node));
+            self.report(operator.wait_until_idle().await);
+            let victim = operator.victim(&rejoined).await?;
+            operator.client = operator
+                .client_of(operator.members.iter().copied().rfind(|other| *other != victim).unwrap_or(victim))
+                .await?;
+            match operator.outlast(*fault, victim, producers).await {
+                Ok(number) => rejoined.extend((number != victim).then_some(number)),
+                Err(why) => {
+                    self.defects.add(format!("with the lasting fault {} on node {victim}: {why}", fault.name()));
+                    self.report(operator.restore().await);
+                }
+            }
+            victims.insert(victim);
+            self.followed.push(format!("lasting {}: {}", fault.name(), operator.steps.join(", ")));
+        }
+        Ok(&victims | &rejoined)
     }
 
     /// Checks the balance of replicas and leaders, once the clients have stopped, unless the run has no procedures.

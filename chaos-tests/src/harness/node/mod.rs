@@ -396,7 +396,8 @@ impl Node {
     pub fn replica_directories(&self) -> Vec<PathBuf> {
         let replicas = self.data_dir.join("replicas");
         let names = self.files().list(&replicas).unwrap_or_default();
-        let mut directories: Vec<PathBuf> = names.iter().map(|name| replicas.join(name)).collect();
+        let mut directories: Vec<PathBuf> =
+            names.iter().filter(|name| name.starts_with("replica-")).map(|name| replicas.join(name)).collect();
         directories.sort();
         directories
     }

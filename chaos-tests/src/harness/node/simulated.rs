@@ -35,7 +35,7 @@ use super::{
 };
 use crate::{
     chaos::archive::{FaultyStore, STORE_FAULTS},
-    node_faults::NodeFaults,
+    node_faults::{NEARLY_FULL_FREE_BYTES, NodeFaults},
 };
 
 /// The free space of a full disk. It is below the node's reserve, but leaves room for what the node must still write.
@@ -83,9 +83,11 @@ impl Host for SimulatedHost {
             variables: launch.variables.into_iter().map(|(name, value)| (name.into(), value.into())).collect(),
             flags: launch.flags.into_iter().map(|(key, value)| (key.to_owned(), value)).collect(),
         };
-        let (config, process) = (NodeConfig::load(&sources).map_err(io::Error::other)?.config, Process::create());
+        let ((loaded, extended), process) =
+            (NodeConfig::load_extended(&sources).map_err(io::Error::other)?, Process::create());
+        self.node.extended = extended;
         logs::attach(process, launch.log);
-        self.node.start(config, process)
+        self.node.start(loaded.config, process)
     }
 
     fn is_running(&self) -> bool {
@@ -130,7 +132,7 @@ impl Host for SimulatedHost {
     fn set_faults(&self, faults: NodeFaults) -> io::Result<()> {
         use OperationKind::{Create, CreateDirectory, Read, Remove, Rename, SyncFile, Truncate, Write};
         *self.faults.lock().unwrap_or_else(PoisonError::into_inner) = faults;
-        let NodeFaults { sync_delay_ms, syncs_fail, writes_fail, reads_fail, full, clock_offset_ms } = faults;
+        let NodeFaults { sync_delay_ms, syncs_fail, writes_fail, reads_fail, full, clock_offset_ms, .. } = faults;
         let (disk, min) = (&self.node.disk, Duration::from_millis(sync_delay_ms));
         let max = min + self.sync_time_max;
         let all = [
@@ -143,7 +145,10 @@ impl Host for SimulatedHost {
         for (_, filter, fault) in all.into_iter().filter(|(is_on, ..)| *is_on) {
             disk.inject(filter, fault);
         }
-        disk.set_capacity(full.then(|| disk.bytes_used() + FULL_DISK_FREE_BYTES));
+        let free = [(faults.no_space, 0), (full, FULL_DISK_FREE_BYTES), (faults.nearly_full, NEARLY_FULL_FREE_BYTES)];
+        disk.set_capacity(free.into_iter().find_map(|(is_on, bytes)| is_on.then(|| disk.bytes_used() + bytes)));
+        self.node.store.refuse(faults.store_fails);
+        self.node.store.hold(faults.store_hangs);
         self.node.clock.set_offset_ms(clock_offset_ms);
         Ok(())
     }

@@ -1,0 +1,98 @@
+//! Self-healing in cases that the lasting faults of the simulation do not have.
+
+use std::time::Duration;
+
+use quorate::{Client, NodeId, NodeState, TopicConfig, TopicName};
+use quorate_chaos_tests::harness::{
+    Cluster, Node, NodeKind, Writers, assert_exactly_once, connect, create_topic, until, wait_until_healthy,
+};
+use quorate_chaos_tests::proxy::{Link, Rule};
+use tokio::time::sleep;
+
+use crate::{WITHIN, is_real_time, wait_for_state, wait_until_idle};
+
+async fn start() -> (Cluster, Client, TopicName) {
+    let cluster = Cluster::start(NodeKind::Simulated, 3).await;
+    let client = cluster.client().await;
+    let topic = cluster.create_topic(&client, "orders", 3).await;
+    (cluster, client, topic)
+}
+
+async fn wait_for_condition(client: &Client, text: &str) {
+    let reported = async || match client.conditions().await {
+        Ok(conditions) if conditions.iter().any(|condition| condition.message.contains(text)) => Ok(()),
+        other => Err(format!("{other:?}")),
+    };
+    until(text, WITHIN, reported).await;
+}
+
+fn restart_with_damage(node: &mut Node) {
+    node.kill_9();
+    node.alter_file(&node.data_dir.join("journal/current"), |bytes| bytes[10] ^= 1).unwrap();
+    node.start();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_node_rejoins_once_a_day_and_never_abandons_a_sole_replica() {
+    let (mut cluster, client, topic) = start().await;
+    let (single, config) =
+        ("single".parse().unwrap(), TopicConfig { partitions: 3, replication_factor: 1, ..TopicConfig::default() });
+    client.create_topic(&single, config).await.unwrap();
+    let journal = Writers::run(&cluster, &topic, 0, 1, 3).await;
+    restart_with_damage(&mut cluster.nodes[2]);
+    wait_for_condition(&client, "of single has no intact majority without it").await;
+    client.delete_topic(&single).await.unwrap();
+    wait_for_state(&client, 4, NodeState::Up).await;
+    wait_until_idle(&client).await;
+    wait_until_healthy(&client).await;
+    restart_with_damage(&mut cluster.nodes[2]);
+    wait_for_condition(&client, "already rejoined in the last 24 hours").await;
+    // The same damage undoes itself, and the refused node has changed nothing.
+    restart_with_damage(&mut cluster.nodes[2]);
+    wait_until_healthy(&client).await;
+    assert_exactly_once("a node has rejoined", &cluster, &topic, &journal).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_hung_disk_of_an_idle_node_is_named() {
+    if is_real_time() {
+        return;
+    }
+    let (cluster, client, _) = start().await;
+    // The last syncs of the journal are due within two minutes.
+    sleep(Duration::from_secs(130)).await;
+    cluster.nodes[1].hold_sync(true);
+    wait_for_condition(&client, &format!("its disk hangs: a call to sync {}", cluster.nodes[1].data_dir.display()))
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restarted_node_regains_leadership_while_topics_come_and_go() {
+    let (mut cluster, client, topic) = start().await;
+    cluster.nodes[2].stop().await;
+    cluster.nodes[2].start();
+    let leads = async || {
+        let temporary = cluster.create_topic(&client, "temporary", 1).await;
+        sleep(Duration::from_secs(1)).await;
+        client.delete_topic(&temporary).await.unwrap();
+        let partitions = client.topic(&topic).await.unwrap().partitions;
+        partitions.iter().find(|of| of.leader == Some(NodeId(3))).map(drop).ok_or_else(|| format!("{partitions:?}"))
+    };
+    until("node 3 leads", WITHIN, leads).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_partition_gets_a_leader_although_its_first_candidate_never_returns() {
+    let (mut cluster, client, _) = start().await;
+    let victim = client.cluster_info().await.unwrap().metadata_leader.unwrap().0 % 3 + 1;
+    let client = connect(&cluster.nodes[victim as usize % 3].client_address(), WITHIN).await;
+    // The others vote for it after one delay, and their votes would arrive after another.
+    let delay = Duration::from_millis(200);
+    cluster.links.install(1, (1..=3).map(|from| (Link { from, to: victim }, Rule::Delay(delay))).collect());
+    let kill = async {
+        sleep(delay * 3 / 2).await;
+        cluster.nodes[victim as usize - 1].kill_9();
+    };
+    let (name, config) = ("new".parse().unwrap(), TopicConfig { partitions: 3, ..TopicConfig::default() });
+    tokio::join!(create_topic(&client, &name, config), kill).0.unwrap();
+}
