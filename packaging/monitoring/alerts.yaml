@@ -127,14 +127,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is {{ $labels.fitness }}, so other nodes lead in its place"
-          action: "`quorate cluster health` names the cause. The node recovers by itself once that is fixed."
+          action: "`quorate cluster health` names the cause. The node recovers automatically once that is fixed."
 
       - alert: QuorateHealingHeld
         expr: max by (job) (quorate_condition{kind="healing_held"}) > 0
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "Partitions lack a replica, and the cluster cannot restore it by itself"
+          summary: "Partitions lack a replica, and the cluster cannot restore it automatically"
           action: "`quorate cluster healing status` shows the reason and what to do."
 
       - alert: QuorateHealingActs
