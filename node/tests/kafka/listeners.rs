@@ -81,6 +81,12 @@ async fn a_node_that_is_cut_off_from_the_others_still_names_them() {
     // The node considers the others dead, but still advertises them to clients.
     until(&|partition| partition.offline_replicas.len() == all.len() - 1).await;
     until(&|partition| partition.leader_id != own && partition.error_code == ErrorCode::NONE).await;
+    let (began, mut leaders) = (Instant::now(), Vec::new());
+    for _ in 0..50 {
+        leaders.push(client.call(12, &MetadataRequest::default()).await.topics[0].partitions[0].leader_id);
+    }
+    leaders.dedup();
+    assert!(leaders.len() as u64 <= began.elapsed().as_secs() + 2, "rapid changes confuse librdkafka: {leaders:?}");
     assert_eq!(brokers(&mut client).await, all);
     assert_eq!(client.call(2, &DescribeClusterRequest::default()).await.brokers.len(), all.len());
     let coordinator = coordinator(&mut client).await;

@@ -59,8 +59,11 @@ pub(crate) async fn handle(
 ///
 /// If this node cannot reach a majority, the other nodes may still be serving. Clients forget brokers that a response
 /// omits and would never find those nodes, so in that case the response lists all brokers. For each partition without a
-/// reachable majority, it also reports a random replica as the leader: that replica may have newer information, and
+/// reachable majority, it also reports each replica in turn as the leader: that replica may have newer information, and
 /// clients that know of a newer leader keep using it.
+///
+/// A turn lasts one second. If the leader changes back before librdkafka has moved the partition between its threads, it
+/// keeps sending to the wrong broker until the next election.
 pub(crate) fn cluster_view(
     session: &Session,
     member: &Member,
@@ -72,10 +75,12 @@ pub(crate) fn cluster_view(
     if 2 * nodes.iter().filter(|node| is_up(node)).count() > nodes.len() {
         nodes.retain(is_up);
     } else {
+        let turn = (member.replicas.environment().clock.now_ms() / 1_000) as usize;
         let partitions = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         for partition in partitions.filter(|partition| !has_majority(&partition.replicas)) {
-            let any = rand::random::<u32>() as usize % partition.replicas.len().max(1);
-            partition.leader = partition.replicas.get(any).map(|replica| replica.node);
+            let mut replicas: Vec<NodeId> = partition.replicas.iter().map(|replica| replica.node).collect();
+            replicas.sort_unstable();
+            partition.leader = replicas.get(turn % replicas.len().max(1)).copied();
         }
     }
     (session.client.listener.reachable(member, nodes), topics)
