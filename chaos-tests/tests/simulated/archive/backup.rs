@@ -6,6 +6,7 @@ use std::sync::{
 };
 
 use bytes::Bytes;
+use quorate_chaos_tests::proxy::{Link, Rule};
 
 use super::*;
 
@@ -232,4 +233,31 @@ async fn a_partial_point_is_used_only_on_request() {
         wait_for_restores(&source.client).await;
         assert_eq!((restored.has_newer_partial, read(&source.client, new_name).await.len()), (!allows_partial, count));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn points_are_whole_while_topics_are_created_all_the_time() {
+    let source = Source::start(&["orders"], 3_600 * SECOND).await;
+    append(&source.client, "orders", 0..10).await;
+    // With these delays, some new partition is always electing its first leader.
+    let links = (1..=3).flat_map(|from| (1..=3).map(move |to| (Link { from, to }, Rule::Delay(SECOND / 25))));
+    source.cluster.links.install(1, links.collect());
+    let churn = async |number: u32| {
+        tokio::time::sleep(SECOND / 13 * number).await;
+        let topic = name(&format!("temporary-{number}"));
+        loop {
+            source.client.create_topic(&topic, TopicConfig::default()).await.unwrap();
+            source.client.delete_topic(&topic).await.unwrap();
+        }
+    };
+    let later_point = async {
+        source.point(ArchiveRequest::Now).await;
+        source.point(ArchiveRequest::Now).await
+    };
+    let point = tokio::select! {
+        _ = futures::future::join_all((0..10).map(churn)) => unreachable!(),
+        point = later_point => point,
+    };
+    let (_cluster, restored) = source.restore(1, &point).await;
+    assert_eq!(read(&restored, "orders").await.len(), 10);
 }

@@ -6,17 +6,26 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
+    time::Duration,
 };
 
 use quorate_cluster_config::{NodeId, PartitionId, PartitionIndex, TopicName};
 use quorate_metadata::{Catalog, MetadataState};
 use quorate_node_cluster::Member;
 use quorate_raft::Cut;
+use tokio::time::{Instant, sleep};
 
 use super::{
     ArchiveService,
     calls::{CALL_TIMEOUT, Groups, Request, Response},
 };
+
+/// The time for which a cut waits for the first leaders of new partitions, and the first pause between its requests.
+/// Markers are held meanwhile.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
+const ELECTION_PAUSE: Duration = Duration::from_millis(50);
+
+type Cuts = BTreeMap<PartitionId, (NodeId, Cut)>;
 
 /// The state of the cluster at one moment, as far as its leaders have responded.
 pub(super) struct ClusterCut {
@@ -33,6 +42,15 @@ fn partition_count(state: &MetadataState, name: &TopicName) -> usize {
     state.topic_named(name).map_or(0, |topic| topic.partitions.len())
 }
 
+fn has_partition(state: &MetadataState, partition: PartitionId) -> bool {
+    state.topic(partition.topic).is_some_and(|topic| (partition.index as usize) < topic.partitions.len())
+}
+
+async fn current_state(member: &Arc<Member>) -> Result<Arc<MetadataState>, String> {
+    let is_current = member.refresh_metadata(CALL_TIMEOUT).await;
+    is_current.then(|| member.metadata.state()).ok_or_else(|| "the metadata group has no leader".to_owned())
+}
+
 impl ArchiveService {
     async fn offsets(self: &Arc<Self>, member: &Arc<Member>, nodes: &[NodeId]) -> BTreeMap<PartitionIndex, Groups> {
         let mut groups = BTreeMap::new();
@@ -44,19 +62,50 @@ impl ArchiveService {
         groups
     }
 
-    pub(super) async fn cut(self: &Arc<Self>, member: &Arc<Member>) -> Result<ClusterCut, String> {
+    /// Collects the cuts of all leaders. Waits for the `new` partitions, unless they are deleted.
+    async fn cuts(
+        self: &Arc<Self>,
+        member: &Arc<Member>,
+        nodes: &[NodeId],
+        mut new: Vec<PartitionId>,
+        deadline: Instant,
+    ) -> Cuts {
+        let (mut cuts, mut pause) = (Cuts::new(), ELECTION_PAUSE);
+        loop {
+            for (node, response) in self.ask_all(member, nodes, Request::Cuts).await {
+                if let Response::Cuts(of_node) = response {
+                    cuts.extend(of_node.into_iter().map(|(partition, cut)| (partition, (node, cut))));
+                }
+            }
+            new.retain(|partition| {
+                !cuts.contains_key(partition) && has_partition(&member.metadata.state(), *partition)
+            });
+            if new.is_empty() || Instant::now() + pause >= deadline {
+                return cuts;
+            }
+            sleep(pause).await;
+            pause *= 2;
+        }
+    }
+
+    /// `earlier` is the metadata before the first attempt of the round. Its partitions have had time to elect leaders.
+    pub(super) async fn cut(
+        self: &Arc<Self>,
+        member: &Arc<Member>,
+        earlier: &MetadataState,
+    ) -> Result<ClusterCut, String> {
         let (nodes, id, before) = (member.reachable_nodes(), rand::random(), member.metadata.state());
         let has_transactions = partition_count(&before, &TopicName::transactions()) > 0;
         let holders = if has_transactions { &nodes[..] } else { &[] };
         let holding = self.ask_all(member, holders, Request::Hold(id)).await;
+        let deadline = Instant::now() + ELECTION_TIMEOUT;
 
         let groups = self.offsets(member, &nodes).await;
-        let mut cuts: BTreeMap<PartitionId, (NodeId, Cut)> = BTreeMap::new();
-        for (node, response) in self.ask_all(member, &nodes, Request::Cuts).await {
-            if let Response::Cuts(of_node) = response {
-                cuts.extend(of_node.into_iter().map(|(partition, cut)| (partition, (node, cut))));
-            }
-        }
+        // A partition that is created after this has none of the collected offsets and no marker, so it may count as empty.
+        let known = current_state(member).await;
+        let placed = known.iter().flat_map(|known| known.placed()).map(|placed| placed.partition);
+        let new = placed.filter(|partition| !has_partition(earlier, *partition)).collect();
+        let mut cuts = self.cuts(member, &nodes, new, deadline).await;
         #[cfg(feature = "planted-bugs")]
         let groups = match quorate_planted_bugs::PlantedBug::GroupsCutLast.is_planted() {
             true => self.offsets(member, &nodes).await,
@@ -72,10 +121,7 @@ impl ArchiveService {
             }
         }
 
-        if !member.refresh_metadata(CALL_TIMEOUT).await {
-            return Err("the metadata group has no leader".to_owned());
-        }
-        let state = member.metadata.state();
+        let (known, state) = (known?, current_state(member).await?);
         let (catalog, mut partitions, mut flaw) = (state.catalog(), BTreeMap::new(), None);
         if held.len() < partition_count(&state, &TopicName::transactions()) {
             flaw = Some("a transaction coordinator is unavailable, or cannot complete a transaction".to_owned());
@@ -95,7 +141,10 @@ impl ArchiveService {
                 let cut = cuts
                     .remove(&partition)
                     .map(|found| if topic.options.is_archived() { found } else { without_entries(found) });
-                if partitions.entry(partition).or_insert(cut).is_none() && topic.options.is_archived() {
+                // A restored partition is marked as moved, and was never empty.
+                let is_new =
+                    !has_partition(&known, partition) && state.topic(topic.id).is_some_and(|row| row.moved.is_empty());
+                if partitions.entry(partition).or_insert(cut).is_none() && topic.options.is_archived() && !is_new {
                     flaw = Some(format!("partition {} of topic {} has no leader", partition.index, topic.name));
                 }
             }

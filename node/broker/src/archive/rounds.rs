@@ -199,11 +199,12 @@ impl ArchiveService {
             return Err("the archive has points of a later metadata leader".to_owned());
         }
         head.snapshot.take_if(|previous| previous.contents.repairs < repairs);
-        let mut cut = self.cut(member).await?;
+        let earlier = member.metadata.state();
+        let mut cut = self.cut(member, &earlier).await?;
         for _ in 1..CUT_ATTEMPTS {
             if cut.flaw.is_some() {
                 sleep(CUT_PAUSE).await;
-                cut = self.cut(member).await?;
+                cut = self.cut(member, &earlier).await?;
             }
         }
         let time_ms = member.clock.now_ms();
