@@ -56,12 +56,14 @@ pub(super) struct Worker {
     own_id: u32,
     random: SplitMix64,
     script: Script,
+    /// The id and the start time of the transaction in progress.
+    running: Option<(u32, u64)>,
 }
 
 impl Worker {
     pub(super) fn new(process: Process, ledger: Ledger, team: Arc<Team>, own_id: u32) -> Self {
         let random = SplitMix64::stream(process.seed, u64::from(process.number) + 1);
-        Self { script: Script::new(process.clone()), process, ledger, team, own_id, random }
+        Self { script: Script::new(process.clone()), process, ledger, team, own_id, random, running: None }
     }
 
     pub(super) async fn run(mut self, mut client: impl Transactor) {
@@ -89,7 +91,9 @@ impl Worker {
                 },
             }
             let invoked_ns = self.process.recorder.now_ns();
+            self.running = Some((id, invoked_ns));
             let (ending, goes_on) = client.transact(&mut self.script).await;
+            self.running = None;
             let has_failed = self.script.commits && ending != Ending::Committed;
             self.record(id, invoked_ns, ending).await;
             if !goes_on || (self.script.aim.is_none() && self.random.chance(1, RESTART_ONCE_IN)) {
@@ -118,5 +122,18 @@ impl Worker {
         let call = LedgerCall::Transaction(Transacted { id, inputs, writes, commit_invoked_ns, ending });
         self.process.record_in_ledger(0, invoked_ns, call);
         futures::future::join_all(written.into_iter().map(|index| self.ledger.look(&self.process, index))).await;
+    }
+}
+
+/// If a run ends early, readers may have seen the records of the transaction in progress.
+impl Drop for Worker {
+    fn drop(&mut self) {
+        let Some((id, invoked_ns)) = self.running else { return };
+        let (inputs, writes) = (take(&mut self.script.inputs), take(&mut self.script.writes));
+        let commit_invoked_ns = self.script.commit_invoked_ns;
+        let ending =
+            if commit_invoked_ns.is_some() { Ending::Unknown } else { Ending::Aborted }("interrupted".to_owned());
+        let call = LedgerCall::Transaction(Transacted { id, inputs, writes, commit_invoked_ns, ending });
+        self.process.record_in_ledger(0, invoked_ns, call);
     }
 }
