@@ -196,6 +196,24 @@ async fn trims_compaction_and_moves_keep_the_index_right() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_index_shrinks_after_its_keys_are_deleted() {
+    let options = TopicOptionChanges::new().index_keys().compacted().set("delete.retention.ms", 0);
+    let events = Events::start(1, 1, options).await;
+    let (client, topic) = (&events.client, &events.topic);
+    events.fill(0..200).await;
+    client.append(topic).records((0..10_000).map(|key| tombstone(format!("deleted-{key}")))).await.unwrap();
+    let info = client.topic(topic).await.unwrap();
+    let size = async || client.key_index(&info, 0).await.unwrap().bytes;
+    until("the index is written", WITHIN, async || (size().await > 200_000).then_some(()).ok_or(String::new())).await;
+    let has_shrunk = async || {
+        client.compact(topic).await.unwrap().wait(WITHIN).await.unwrap();
+        (size().await < 50_000).then_some(()).ok_or(String::new())
+    };
+    until("the index has shrunk", WITHIN, has_shrunk).await;
+    events.assert_filled(190..200).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_open_transaction_holds_back_only_its_own_keys() {
     let events = Events::indexed(1).await;
     let mut producer = events.client.transactional("import").build().await.unwrap();

@@ -7,7 +7,7 @@ use std::{
     ops::Range,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
 };
 
@@ -29,6 +29,8 @@ pub struct KeyIndex {
     pub(crate) shared: Arc<KeyIndexes>,
     /// The properties that its files share.
     pub owner: Owner,
+    /// The generation of the last compaction pass whose survivors it was compared with.
+    pub swept_generation: AtomicU64,
     state: Mutex<State>,
     /// Held for reading while files are searched, and for writing while they are replaced. Only on blocking threads.
     files: RwLock<()>,
@@ -120,9 +122,9 @@ impl KeyIndex {
             drop(shared.vfs.remove_file(&file.path));
         }
         let owner = owner.unwrap_or_else(|| Owner { replica, partitions, secret: rand::random() });
-        let (files, flushing, is_retired) = Default::default();
+        let (swept_generation, files, flushing, is_retired) = Default::default();
         shared.open.fetch_add(1, Relaxed);
-        Ok(Self { shared, owner, state: Mutex::new(state), files, flushing, is_retired })
+        Ok(Self { shared, owner, swept_generation, state: Mutex::new(state), files, flushing, is_retired })
     }
 
     /// The first offset that is not indexed.

@@ -85,7 +85,8 @@ impl Owner {
 pub struct IndexFile {
     /// The offsets that it covers.
     pub offsets: Range<u64>,
-    pub(crate) rows: u64,
+    /// The number of its rows.
+    pub rows: u64,
     /// The last record whose key belongs to another partition.
     pub(crate) misplaced: Option<u64>,
 }

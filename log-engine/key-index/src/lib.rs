@@ -14,4 +14,4 @@ mod tests;
 pub use directory::KeyIndexes;
 pub use index::{Addition, KeyIndex, Search};
 pub use index_file::{IndexFile, KeyHash, Owner, Row};
-pub use merge::{Deleted, plan};
+pub use merge::{Deleted, Survivors, plan};

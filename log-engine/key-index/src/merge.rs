@@ -1,6 +1,9 @@
 //! Merging of files. It keeps their number logarithmic, and removes the rows of deleted records.
 
-use std::io;
+use std::{
+    hash::{BuildHasher, RandomState},
+    io,
+};
 
 use crate::{
     IndexFile, KeyIndex, Row,
@@ -13,19 +16,56 @@ const INPUTS_MAX: usize = 16;
 /// The number of rows after which a merge checks whether it is still wanted.
 const CHECK_INTERVAL_ROWS: u64 = 1 << 16;
 
+/// The memory limit of [`Survivors`]. With more records, each merge removes a smaller share of the obsolete rows.
+const SURVIVOR_BYTES_MAX: u64 = 32 << 20;
+
 /// The records that are known to be deleted.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Deleted {
+pub struct Deleted<'a> {
     /// All records before this offset.
     pub log_start_offset: u64,
     /// All records before this offset but the last visible one of each key.
     pub clean_to: u64,
+    /// All records before `clean_to` that are not among these, if they are known.
+    pub survivors: Option<&'a Survivors>,
 }
 
-impl Deleted {
+/// A superset of the offsets that compaction has kept: a Bloom filter with one hash function.
+#[derive(Debug)]
+pub struct Survivors {
+    bits: Vec<u8>,
+    hasher: RandomState,
+}
+
+impl Survivors {
+    /// Creates an empty set for about `count` offsets.
+    #[must_use]
+    pub fn new(count: u64) -> Self {
+        Self { bits: vec![0; count.clamp(1, SURVIVOR_BYTES_MAX) as usize], hasher: RandomState::new() }
+    }
+
+    fn position(&self, offset: u64) -> (usize, u8) {
+        let hash = self.hasher.hash_one(offset);
+        ((hash / 8 % self.bits.len() as u64) as usize, 1 << (hash % 8))
+    }
+
+    /// Adds an offset.
+    pub fn insert(&mut self, offset: u64) {
+        let (byte, bit) = self.position(offset);
+        self.bits[byte] |= bit;
+    }
+
+    fn lacks(&self, offset: u64) -> bool {
+        let (byte, bit) = self.position(offset);
+        self.bits[byte] & bit == 0
+    }
+}
+
+impl Deleted<'_> {
     fn includes(&self, row: &Row, next: Option<&Row>) -> bool {
         let supersedes = |next: &Row| next.hash == row.hash && !next.is_transactional && next.offset < self.clean_to;
-        row.offset < self.log_start_offset || next.is_some_and(supersedes)
+        let is_removed = row.offset < self.clean_to && self.survivors.is_some_and(|kept| kept.lacks(row.offset));
+        is_removed || row.offset < self.log_start_offset || next.is_some_and(supersedes)
     }
 }
 
@@ -47,7 +87,12 @@ pub fn plan(index_files: &[IndexFile], log_start_offset: u64) -> Option<&[IndexF
 
 impl KeyIndex {
     /// Replaces consecutive files by one. Only one merge may run at a time. Ends early unless it `is_wanted`. Blocks.
-    pub fn merge(&self, index_files: &[IndexFile], deleted: Deleted, is_wanted: impl Fn() -> bool) -> io::Result<()> {
+    pub fn merge(
+        &self,
+        index_files: &[IndexFile],
+        deleted: Deleted<'_>,
+        is_wanted: impl Fn() -> bool,
+    ) -> io::Result<()> {
         let Some((first, last)) = index_files.first().zip(index_files.last()) else { return Ok(()) };
         let mut writer = FileWriter::new(&self.shared, &self.owner, first.offsets.start..last.offsets.end)?;
         let note = |error: &io::Error| self.note_read_error(error);

@@ -21,7 +21,7 @@ fn add(index: &KeyIndex, keys: impl IntoIterator<Item = u16>) -> Vec<Row> {
     rows
 }
 
-fn merge_all(index: &KeyIndex, deleted: Deleted) {
+fn merge_all(index: &KeyIndex, deleted: Deleted<'_>) {
     let next = || plan(&index.index_files(), deleted.log_start_offset).map(<[IndexFile]>::to_vec);
     while let Some(index_files) = next() {
         index.merge(&index_files, deleted, || true).unwrap();
@@ -93,10 +93,10 @@ fn merges_remove_the_rows_of_trimmed_and_superseded_records() {
     let directory = tempfile::tempdir().unwrap();
     let index = open(directory.path(), 1, 1);
     (0..5).for_each(|_| drop(add(&index, 0..100)));
-    merge_all(&index, Deleted { log_start_offset: 150, clean_to: 400 });
+    merge_all(&index, Deleted { log_start_offset: 150, clean_to: 400, survivors: None });
     assert_eq!(offsets_of(&index, 7, 0..500, false).unwrap(), [307, 407]);
     assert_eq!(files(directory.path()), ["1-0-100.keys", "1-100-500.keys"].map(String::from).into());
-    merge_all(&index, Deleted { log_start_offset: 500, clean_to: 0 });
+    merge_all(&index, Deleted { log_start_offset: 500, clean_to: 0, survivors: None });
     assert_eq!(open(directory.path(), 1, 1).index_files(), [IndexFile { offsets: 0..500, rows: 0, misplaced: None }]);
 }
 

@@ -4,7 +4,7 @@ use std::{io, sync::Arc};
 
 use bytes::Bytes;
 use quorate_cluster_config::GroupId;
-use quorate_key_index::{Addition, Deleted, IndexFile, KeyIndex, Row, plan};
+use quorate_key_index::{Addition, IndexFile, KeyIndex, Row};
 use quorate_log_engine::Frame;
 use quorate_record::{BatchHeader, Codec, for_each_key, partition_of_key};
 
@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// The bytes of batches per step.
-const STEP_BYTES: usize = 512 << 10;
+pub(super) const STEP_BYTES: usize = 512 << 10;
 
 /// The number of steps that the background task takes before it turns to another replica.
 const STEPS_PER_ROUND: usize = 32;
@@ -67,32 +67,6 @@ impl PartitionReplica {
             self.index_step(&index, end).await?;
         }
         Ok(true)
-    }
-
-    /// Merges files of the key index. Returns false if no merge is due, or it needs more than `free_bytes`. Calls must not
-    /// overlap.
-    ///
-    /// # Errors
-    /// If the index cannot be read or written.
-    pub async fn merge_key_index(&self, free_bytes: u64) -> Result<bool, FetchError> {
-        let Some(index) = self.key_index.lock().await.clone().filter(|index| !index.is_retired()) else {
-            return Ok(false);
-        };
-        let committed = self.machine.now();
-        let deleted =
-            Deleted { log_start_offset: committed.log_start_offset, clean_to: committed.compaction.clean_to() };
-        let Some(index_files) = plan(&index.index_files(), deleted.log_start_offset).map(<[IndexFile]>::to_vec) else {
-            return Ok(false);
-        };
-        let live = index_files.iter().filter(|index_file| index_file.offsets.end > deleted.log_start_offset);
-        if live.map(IndexFile::file_bytes).sum::<u64>() > free_bytes {
-            return Ok(false);
-        }
-        // A large merge would delay the end of the process.
-        let caller = Arc::new(());
-        let awaited = Arc::downgrade(&caller);
-        let merge = move || index.merge(&index_files, deleted, || awaited.strong_count() > 0);
-        self.cold_reads.blocking(merge).await?.map(|()| true).map_err(unusable)
     }
 
     /// Releases the key index, and leaves its files to [`KeyIndexes::remove_unwanted`](quorate_key_index::KeyIndexes::remove_unwanted).

@@ -4,6 +4,7 @@
 
 mod condition;
 mod indexer;
+mod merging;
 mod turns;
 
 pub use condition::KeyCheck;
