@@ -410,13 +410,13 @@ pub const OPEN_SEGMENTS_DEFAULT: u32 = 256;
 /// The bounds of the number of segments kept open for reading. Each uses a file descriptor and at most 32 KiB.
 pub const OPEN_SEGMENTS_BOUNDS: RangeInclusive<u32> = 1..=65_536;
 
-/// The default rate at which a node scrubs its sealed segments to detect corruption, in bytes per second.
+/// The default rate at which a node scrubs its segments to detect corruption, in bytes per second.
 pub const SCRUB_BYTES_PER_SECOND_DEFAULT: u64 = 16 * MIB as u64;
 
 /// The bounds of the scrub rate, in bytes per second. 0 is also allowed and disables scrubbing.
 pub const SCRUB_BYTES_PER_SECOND_BOUNDS: RangeInclusive<u64> = 64 * KIB as u64..=1024 * GIB as u64;
 
-/// The default minimum time between the starts of two scrubs of all sealed segments of a node.
+/// The default minimum time between the starts of two scrubs of all segments of a node.
 pub const SCRUB_INTERVAL_DEFAULT: Duration = DAY;
 
 /// The bounds of the time between the starts of two scrubs.

@@ -351,7 +351,7 @@ impl Log {
         self.shared.maintenance.push(MaintenanceJob::Trim { log: self.shared.clone() });
     }
 
-    /// Rereads all sealed segments at full speed. Damage is counted in the report and added to [`Log::holes`]. Blocks.
+    /// Rereads all durable entries at full speed. Damage is counted in the report and added to [`Log::holes`]. Blocks.
     #[must_use]
     pub fn scrub(&self) -> ScrubReport {
         scrub::scrub(&self.shared, &mut |_| true).unwrap_or_default()

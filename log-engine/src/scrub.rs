@@ -1,4 +1,4 @@
-//! The scrubber: rereads sealed segments, to find damage before a reader does.
+//! The scrubber: rereads the logs, to find damage before a reader does.
 
 use std::{
     io,
@@ -10,7 +10,7 @@ use std::{
 };
 
 use crate::{
-    FrameError, Hole, ReadError,
+    FrameError, Hole, ReadError, SegmentExtent,
     open_logs::OpenLogs,
     read::{Stretch, Walk, open_segment_file},
     shared::Shared,
@@ -125,13 +125,13 @@ impl Pace<'_> {
     }
 }
 
-/// Reads all sealed segments of a log and reports damage to it. Calls `pace` with the number of bytes after each read;
+/// Reads all durable entries of a log and reports damage to it. Calls `pace` with the number of bytes after each read;
 /// stops and returns `None` if `pace` returns false.
 pub(crate) fn scrub(log: &Shared, pace: &mut dyn FnMut(u64) -> bool) -> Option<ScrubReport> {
     let mut report = ScrubReport::default();
     // Look up the next segment each time: the log may be trimmed or truncated during the scrub.
     let mut next = 0;
-    while let Some((stretch, index)) = next_finished(log, next) {
+    while let Some((stretch, index)) = next_finished(log, next).or_else(|| durable_part(log, next)) {
         next = stretch.extent.number + 1;
         let mut found = damages(log, &stretch, index, &mut |bytes| {
             report.bytes += bytes;
@@ -142,8 +142,15 @@ pub(crate) fn scrub(log: &Shared, pace: &mut dyn FnMut(u64) -> bool) -> Option<S
         // Ignore damage to a segment that has left the chain.
         let on_chain = next_finished(log, stretch.extent.number)
             .is_some_and(|(same, _)| Arc::ptr_eq(&same.file, &stretch.file) && same.extent == stretch.extent);
-        if on_chain && !log.is_closed() {
-            report.segments += 1;
+        if !stretch.finished && !found.is_empty() && !Arc::ptr_eq(&log.lock().active().file, &stretch.file) {
+            // It was sealed or truncated meanwhile, so it is read again.
+            next = stretch.extent.number;
+            continue;
+        }
+        // After a failed sync, a log is reopened instead of repaired.
+        let counts = if stretch.finished { on_chain } else { log.failure().is_none() };
+        if counts && !log.is_closed() {
+            report.segments += u64::from(stretch.finished);
             report.damages += found.len() as u64;
             found.into_iter().for_each(|hole| log.report(&stretch.file, hole));
         }
@@ -162,7 +169,16 @@ fn next_finished(log: &Shared, number: u64) -> Option<(Stretch, u64)> {
     Some((Stretch { file, extent, point: None, finished: true }, pair[1].extent.base_index))
 }
 
-/// All damage in one sealed segment whose entries end before `end_index`; `None` if `pace` returns false.
+/// The part of the active segment that is on stable storage, if it has entries and at least this number, and the log index after them.
+fn durable_part(log: &Shared, number: u64) -> Option<(Stretch, u64)> {
+    let state = log.lock();
+    let (active, end_index) = (state.active(), state.durable.through? + 1);
+    let extent = SegmentExtent { end: state.durable.position, ..active.extent };
+    (extent.number >= number && extent.number == state.durable.segment && end_index > extent.base_index)
+        .then(|| (Stretch { file: active.file.clone(), extent, point: None, finished: false }, end_index))
+}
+
+/// All damage in one segment whose entries end before `end_index`; `None` if `pace` returns false.
 fn damages(log: &Shared, stretch: &Stretch, end_index: u64, pace: &mut dyn FnMut(u64) -> bool) -> Option<Vec<Hole>> {
     let Stretch { file, extent, .. } = stretch;
     let hole = |indexes, error: &ReadError| Hole { indexes, path: file.path.clone(), reason: reason(error) };

@@ -25,11 +25,11 @@ pub struct LogConfig {
     /// The number of sealed segments kept open for reading. Default 256, bounds 1 to 65,536. Each uses a file
     /// descriptor and at most 32 KiB of memory.
     pub open_segments_max: u32,
-    /// The rate at which sealed segments are scrubbed (reread to detect corruption early), in bytes per second. Default
+    /// The rate at which segments are scrubbed (reread to detect corruption early), in bytes per second. Default
     /// 16 MiB, bounds 64 KiB to 1 TiB; 0 disables scrubbing.
     #[serde(with = "size")]
     pub scrub_bytes_per_second: u64,
-    /// The minimum time between the starts of two scrubs of all sealed segments. Default 24 h, bounds 1 min to 365
+    /// The minimum time between the starts of two scrubs of all segments. Default 24 h, bounds 1 min to 365
     /// days.
     #[serde(with = "duration")]
     pub scrub_interval: Duration,

@@ -85,6 +85,15 @@ pub enum SegmentHeaderError {
     Format(u8),
 }
 
+/// Returns true if the checksum proves that this build's format number was overwritten together with the bytes after it.
+fn has_damage_around_format(bytes: &[u8]) -> bool {
+    let Some(mut restored) = bytes.first_chunk::<SEGMENT_HEADER_SIZE>().copied() else { return false };
+    (0..=2).any(|vote| {
+        restored[4..8].copy_from_slice(&[FORMAT, vote, 0, 0]);
+        restored[5..8] != bytes[5..8] && crc32c(&restored[..CHECKSUM_AT]) == u32_at(bytes, CHECKSUM_AT)
+    })
+}
+
 impl SegmentHeader {
     /// Encodes the header. Returns its bytes and its checksum, which salts the frames' checksums and is the first link
     /// of their chain.
@@ -136,7 +145,7 @@ impl SegmentHeader {
         if bytes.len() < 5 || &bytes[..4] != MAGIC {
             return Err(SegmentHeaderError::Damaged("not a segment"));
         }
-        if bytes[4] != FORMAT {
+        if bytes[4] != FORMAT && !has_damage_around_format(bytes) {
             return Err(SegmentHeaderError::Format(bytes[4]));
         }
         let Some(bytes) = bytes.first_chunk::<SEGMENT_HEADER_SIZE>() else {

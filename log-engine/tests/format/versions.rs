@@ -145,3 +145,10 @@ fn an_inspection_does_not_report_a_newer_file_as_damage() {
         assert!(error.to_string().contains(&format!("{suffix}: disk format 2 is not supported")), "{error}");
     }
 }
+
+#[test]
+fn damage_around_the_version_of_a_segment_is_not_another_version() {
+    let mut bytes = first(".log");
+    bytes[4..8].fill(0xff);
+    assert!(matches!(SegmentHeader::decode(&bytes), Err(SegmentHeaderError::Damaged(_))));
+}
