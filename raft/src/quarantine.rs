@@ -10,8 +10,9 @@ use quorate_cluster_config::ReplicaId;
 use crate::{leadership::successor, replica::RaftReplica, status::Role};
 
 impl RaftReplica {
-    /// Prevents a replica with a damaged log from starting elections, and transfers leadership if it leads. It becomes
-    /// eligible again once the log is repaired. Until then it rejects leadership transfers to itself.
+    /// Prevents a replica with a damaged log from starting elections. It becomes eligible again once the log is repaired.
+    /// Until then it rejects leadership transfers to itself. A leader with timers transfers leadership; for the others the node
+    /// does, which knows the intact replicas.
     ///
     /// A sole voter continues to lead, because no other replica has its records.
     pub(crate) fn heed_damage(&self) {
@@ -35,7 +36,7 @@ impl RaftReplica {
         // A leader whose transfer failed in this term waits for the others to elect a new one.
         let leads =
             metrics.state == ServerState::Leader && self.role_in(metrics.state, metrics.current_term) == Role::Leader;
-        let matched = matched.filter(|_| leads);
+        let matched = matched.filter(|_| leads && self.has_timers());
         let others = voters.iter().filter(|voter| **voter != self.id());
         let found = matched.and_then(|matched| successor(others, matched, metrics.local_committed));
         let Some((to, _)) = found else { return };

@@ -52,6 +52,7 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
     let mut ticks = every(INTERVAL);
     loop {
         ticks.tick().await;
+        member.relieve_damaged_leaders().await;
         let (applied_end, state) = (*member.metadata.applied_end().borrow(), member.metadata.state());
         let loads = state.loads(&member.fittest(member.live_nodes()));
         let eligible: Vec<NodeId> =

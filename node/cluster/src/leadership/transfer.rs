@@ -74,6 +74,19 @@ impl Member {
         found.retain(|candidate| fittest.contains(&candidate.node));
         found
     }
+
+    /// Returns the best intact successor of a local leader.
+    pub(crate) fn successor(&self, replica: &RaftReplica) -> Option<ReplicaId> {
+        best(self.candidates(replica, Fitness::Stalled).into_iter(), None).map(|to| to.replica)
+    }
+
+    /// Transfers the leadership of damaged replicas to intact ones. Without an intact one, the leader stays.
+    pub(super) async fn relieve_damaged_leaders(&self) {
+        let damaged = self.replicas.damaged();
+        let led = damaged.iter().map(|replica| replica.raft()).filter(|replica| replica.status().role == Role::Leader);
+        let transfers = led.filter_map(|replica| Some(replica.hand_over_if_it_keeps_up(self.successor(replica)?)));
+        join_all(Vec::from_iter(transfers)).await;
+    }
 }
 
 /// The state that a node keeps between iterations while it transfers all its leadership.
@@ -169,8 +182,8 @@ pub async fn transfer_all_leadership(member: &Arc<Member>) {
     let led = || groups().filter(|replica| replica.status().role == Role::Leader);
     let handing = join_all(led().map(|replica| async move {
         // Candidates first: Raft alone does not notice that a follower is gone while there is nothing to send.
-        match best(member.candidates(replica, Fitness::Stalled).into_iter(), None) {
-            Some(to) => replica.hand_over_if_it_keeps_up(to.replica).await,
+        match member.successor(replica) {
+            Some(to) => replica.hand_over_if_it_keeps_up(to).await,
             None => replica.hand_over().await,
         }
     }));

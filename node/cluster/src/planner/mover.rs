@@ -146,6 +146,14 @@ pub(crate) async fn take_step(member: &Member, request: &StepRequest) -> Result<
         return Err(PeerFailure::Outdated);
     }
     let replica = running(member, row.partition).ok_or(PeerFailure::NotPartitionLeader(None))?;
+    // Raft would choose a successor without knowing which replicas are damaged or unfit.
+    if row.step == MoveStep::Switching
+        && row.drop.is_some_and(|drop| drop.replica == replica.raft().id())
+        && let Some(to) = member.successor(replica.raft())
+        && replica.raft().hand_over_if_it_keeps_up(to).await
+    {
+        return Err(PeerFailure::NotPartitionLeader(None));
+    }
     replica.raft().take_step(row.step.into(), row.into()).await.map_err(|error| match error {
         StepError::NotLeader { leader } => PeerFailure::NotPartitionLeader(leader),
         other => PeerFailure::Unknown(other.to_string()),
