@@ -6,8 +6,11 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use quorate::{Client, ErrorCode, Position, Record, ServeFrom, TopicConfig, TopicName};
-use quorate_chaos_tests::harness::{Cluster, Node, NodeKind, until};
+use quorate::{Client, ErrorCode, NodeState, Position, Record, ServeFrom, TopicAlteration, TopicConfig, TopicName};
+use quorate_chaos_tests::{
+    harness::{Cluster, Node, NodeKind, connect, until},
+    proxy::{Link, Rule},
+};
 
 /// Checks retention very often.
 const OFTEN: (&str, &str) = ("QUORATE_RETENTION__CHECK_INTERVAL", "200ms");
@@ -127,4 +130,30 @@ async fn records_are_kept_for_a_time_and_found_by_time() {
     .await;
     produce(&client, &topic, 20..21).await;
     assert_eq!(numbers(&client, &topic, ServeFrom::Leader, 21).await, [20]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_with_stale_metadata_deletes_no_records() {
+    let cluster = Cluster::start_with(NodeKind::Simulated, 3, &[OFTEN]).await;
+    let (client, topic) = (cluster.client().await, "orders".parse().unwrap());
+    let config =
+        TopicConfig { replication_factor: 1, segment_bytes: MIB, retention_bytes: Some(MIB), ..TopicConfig::default() };
+    let leader = client.create_topic(&topic, config).await.unwrap().partitions[0].replicas[0].node.0;
+    let near = connect(&cluster.nodes[leader as usize - 1].client_address(), Duration::from_secs(5)).await;
+    let producer = near.producer(&topic).build().await.unwrap();
+    let send = async || producer.send(Record::new(vec![7; 500_000], 0).into()).await.unwrap().await.unwrap();
+    send().await;
+    let far = connect(&cluster.nodes[leader as usize % 3].client_address(), TRIMMED_MAX).await;
+    let links = (1..=3).map(|to| Link { from: leader, to }).flat_map(|link| [link, link.reversed()]);
+    cluster.links.install(1, links.map(|link| (link, Rule::Drop)).collect());
+    crate::wait_for_state(&far, leader, NodeState::Down).await;
+    let protection = TopicAlteration::default().retention_bytes(None).option("protected", "true");
+    far.alter_topic(&topic, &protection).await.unwrap();
+    for _ in 0..8 {
+        send().await;
+    }
+    let error = near.trim(&topic, 0, 1).await.unwrap_err().to_string();
+    assert!(error.contains("protected"), "{error}");
+    cluster.links.heal(1);
+    assert_eq!(log_start(&client, &topic).await, 0);
 }

@@ -38,9 +38,13 @@ async fn trim_partition(
 ) -> Result<TrimResponse, ApiError> {
     let replica = find_to_change(member, id)?;
     replica.check_leader().map_err(|error| errors::of_proposal(id, &error))?;
-    // The topic may have been protected through another node just now. A trim may have to free a full disk, so it does not
-    // depend on a metadata leader.
-    member.refresh_metadata(REFRESH_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()) / 2)).await;
+    // The topic may have been protected through another node. But the metadata group may need a trim to get disk space.
+    let is_current =
+        member.refresh_metadata(REFRESH_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()) / 2)).await;
+    if !is_current && !member.knows_full_disk() {
+        let message = "cannot check whether the topic is protected, because the metadata leader does not respond; see `quorate cluster health`";
+        return Err(ApiError::new(ErrorCode::NotReady, message));
+    }
     let state = member.metadata.state();
     if let Some(topic) = state.topic(id.topic) {
         let checked = state.topic_options(id.topic).check_unprotected(&topic.name, "trim it");

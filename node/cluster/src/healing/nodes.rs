@@ -34,6 +34,13 @@ impl Member {
         self.directory.nodes().into_iter().map(|node| (node, of(node))).collect()
     }
 
+    /// Returns true if the disk of any node is known to be full.
+    pub fn knows_full_disk(&self) -> bool {
+        self.space.is_low()
+            || !self.peer_statuses.low_on_disk().is_empty()
+            || self.vitals().values().any(|of| of.fitness == Fitness::Full)
+    }
+
     /// Returns the live nodes, except those that report that they cannot store records.
     pub(crate) fn storing_nodes(&self) -> Vec<NodeId> {
         let mut nodes = self.live_nodes();

@@ -18,6 +18,8 @@ const SPACE_INTERVAL: Duration = Duration::from_millis(500);
 const REPAIR_INTERVAL: Duration = Duration::from_secs(1);
 /// The rate limit for data fetched from peers to repair damaged logs.
 const REPAIR_BYTES_PER_SECOND: u64 = 64 << 20;
+/// The time for which retention waits for the newest metadata.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of partitions checked for expired records concurrently.
 const RETAINED_AT_ONCE: usize = 16;
 
@@ -25,13 +27,19 @@ const RETAINED_AT_ONCE: usize = 16;
 /// replicas, including followers, seal their segments in time for that, because only whole segments are deleted.
 pub(crate) async fn delete_old_records(member: Arc<Member>) {
     // One pass seals a segment and the next finds it expired: both fit into one check interval.
-    let mut ticks = every(member.config.retention.check_interval / 2);
+    let (mut ticks, mut was_current) = (every(member.config.retention.check_interval / 2), false);
     loop {
         for expires in [true, false] {
             ticks.tick().await;
+            // With stale metadata, a topic may have been protected or given a longer retention.
+            let is_current = member.refresh_metadata(REFRESH_TIMEOUT).await;
+            if std::mem::replace(&mut was_current, is_current) && !is_current {
+                tracing::warn!("retention is suspended until the metadata leader responds");
+            }
             let groups = member.replicas.all_running();
             for some in groups.chunks(RETAINED_AT_ONCE) {
-                futures::future::join_all(some.iter().map(|replica| retain_one(&member, replica, expires))).await;
+                futures::future::join_all(some.iter().map(|replica| retain_one(&member, replica, is_current, expires)))
+                    .await;
             }
         }
     }
@@ -46,7 +54,7 @@ pub(super) fn limit_segments(state: &MetadataState, replica: &PartitionReplica) 
     }
 }
 
-async fn retain_one(member: &Member, replica: &PartitionReplica, expires: bool) {
+async fn retain_one(member: &Member, replica: &PartitionReplica, is_current: bool, expires: bool) {
     let GroupId::Partition(partition) = replica.raft().group_id() else { return };
     let state = member.metadata.state();
     // The topic was deleted, or this node does not know it yet.
@@ -58,7 +66,8 @@ async fn retain_one(member: &Member, replica: &PartitionReplica, expires: bool) 
         true => Retention { time: topic.config.retention_time, bytes: topic.config.retention_bytes },
         false => Retention { time: None, bytes: None },
     };
-    match replica.retain(&retention, member.config.retention.check_interval).await {
+    let retain = replica.retain(&retention, member.config.retention.check_interval);
+    match if is_current { retain.await } else { Ok(None) } {
         Ok(Some(log_start_offset)) => {
             tracing::info!(%partition, log_start_offset, "deleted records past their retention")
         }
