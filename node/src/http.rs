@@ -21,6 +21,7 @@ mod host;
 mod linger;
 mod metrics_auth;
 mod probes;
+pub(crate) mod rejoining;
 mod request_body;
 mod revocable;
 mod web;

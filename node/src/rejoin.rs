@@ -9,8 +9,9 @@ use quorate_node_cluster::{
     data_dir::{DataDir, DataDirError},
 };
 use quorate_raft::{KvBatch, KvStore};
+use tokio::task::JoinSet;
 
-use crate::{error::NodeError, seams::Seams, service_manager, store_format};
+use crate::{error::NodeError, http, seams::Seams, service_manager, store_format};
 
 fn failed(config: &NodeConfig) -> impl FnOnce(io::Error) -> NodeError {
     |source| DataDirError::Io { path: config.data_dir.clone(), source }.into()
@@ -44,10 +45,15 @@ pub(crate) async fn ask_if_corrupt(
         "the data of this node is corrupt; asking the cluster for a new ID"
     );
     service_manager::ready();
-    rejoiner
-        .ask(config, data_dir, seams.net.clone(), seams.build, service_manager::status)
-        .await
-        .map_err(failed(config))
+    let mut probes = JoinSet::new();
+    if let Some(address) = &config.http_listen
+        && let Ok(listener) = seams.net.listen(address).await
+    {
+        probes.spawn(http::rejoining::serve(listener));
+    }
+    let asked = rejoiner.ask(config, data_dir, seams.net.clone(), seams.build, service_manager::status).await;
+    probes.shutdown().await;
+    asked.map_err(failed(config))
 }
 
 /// Opens the key-value store, and reads all of it to find corruption. For a node that has been admitted under a new ID, it first

@@ -7,7 +7,11 @@ use quorate_chaos_tests::harness::{
     Cluster, Node, NodeKind, Writers, assert_exactly_once, connect, create_topic, until, wait_until_healthy,
 };
 use quorate_chaos_tests::proxy::{Link, Rule};
-use tokio::time::sleep;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+    time::sleep,
+};
 
 use crate::{WITHIN, is_real_time, wait_for_state, wait_until_idle};
 
@@ -41,6 +45,13 @@ async fn a_damaged_node_rejoins_once_a_day_and_never_abandons_a_sole_replica() {
     let journal = Writers::run(&cluster, &topic, 0, 1, 3).await;
     restart_with_damage(&mut cluster.nodes[2]);
     wait_for_condition(&client, "of single has no intact majority without it").await;
+    for (path, status) in [("/livez", "200"), ("/readyz", "503")] {
+        let mut stream = TcpStream::connect(cluster.nodes[2].http_address().unwrap()).await.unwrap();
+        stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: node\r\n\r\n").as_bytes()).await.unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        assert_eq!(response.split(' ').nth(1), Some(status), "{response}");
+    }
     client.delete_topic(&single).await.unwrap();
     wait_for_state(&client, 4, NodeState::Up).await;
     wait_until_idle(&client).await;

@@ -31,7 +31,7 @@ use crate::metrics::{self, prometheus_text, requests::count_http_response};
 pub(super) const FIRST_BYTES: usize = b"HEAD /metrics ".len();
 const PATHS: [&str; 3] = ["/livez", "/readyz", "/metrics"];
 
-const TEXT: &str = "text/plain; charset=utf-8";
+pub(super) const TEXT: &str = "text/plain; charset=utf-8";
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// The `WWW-Authenticate` challenge.
@@ -104,7 +104,7 @@ fn error_response(error: &AuthError) -> Response<Full<Bytes>> {
     }
 }
 
-fn response(status: StatusCode, content_type: &'static str, body: String) -> Response<Full<Bytes>> {
+pub(super) fn response(status: StatusCode, content_type: &'static str, body: String) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::new(Bytes::from(body)));
     *response.status_mut() = status;
     with_header(response, (CONTENT_TYPE, HeaderValue::from_static(content_type)))
