@@ -80,8 +80,9 @@ pub(crate) async fn receive(
         if received + chunk.len() > bytes_max {
             return Err(too_large());
         }
-        // The size of a compressed or chunked body is not known in advance.
-        whole.reserve(budget, received + chunk.len(), 0).await?;
+        // The size of a compressed or chunked body is not known in advance. A decoder fills its window with a copy of the body.
+        let size = received + chunk.len();
+        whole.reserve(budget, size, if announced.is_none() { size } else { 0 }).await?;
         if received == 0 {
             first = chunk;
             continue;
