@@ -240,6 +240,15 @@ impl ChaosCluster {
         })
     }
 
+    /// Blocks new connections in exactly these directions.
+    pub(super) fn set_firewall(&self, blocked: &[Link]) -> Result<(), String> {
+        if self.router.is_some() && !blocked.is_empty() {
+            return Err("the router has no firewall".to_owned());
+        }
+        self.links.set_firewall(blocked);
+        Ok(())
+    }
+
     /// Gives each direction of each link a latency between half of `latency` and all of it, for the whole run.
     pub(super) fn set_latency(&self, latency: Duration, seed: u64) {
         let mut random = SplitMix64::new(seed);

@@ -149,6 +149,8 @@ impl Arguments {
         let has_transactions = self.transactions || nemeses.contains(&NemesisKind::MidCommit);
         let mut lasting = LastingFault::available(false, size);
         lasting.retain(|fault| self.lasting.as_ref().is_some_and(|asked| asked.is_empty() || asked.contains(fault)));
+        // The router has no firewall. A run that names this fault reports that.
+        lasting.retain(|fault| *fault != LastingFault::Firewall || !self.netns || self.lasting != Some(Vec::new()));
         let run = |seed| RunOptions {
             seed,
             nemeses: nemeses.clone(),

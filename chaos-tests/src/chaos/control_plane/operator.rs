@@ -102,6 +102,7 @@ impl<'a> Operator<'a> {
     /// Ends the delays.
     pub(super) fn speed_up(&mut self) -> Result<(), String> {
         self.cluster.heal(DELAYS)?;
+        self.cluster.set_firewall(&[])?;
         self.delay_syncs(0)
     }
 

@@ -58,11 +58,13 @@ pub(crate) async fn assess_fitness(member: Arc<Member>) {
         others.remove(&member.identity.node);
         verdict.update(evidence(&member, &sample, &own, &others), Instant::now());
         (own.fitness, own.cause, own.duration) = (verdict.fitness, verdict.cause.clone(), verdict.since.elapsed());
-        let is_broken = own.fitness >= Fitness::Stalled || metadata.status().storage_full;
+        // Behind a firewall, it may keep the metadata leadership, although no request reaches it.
+        let is_unreachable = own.fitness == Fitness::Partitioned && is_behind_firewall(&member);
+        let is_broken = own.fitness >= Fitness::Stalled || metadata.status().storage_full || is_unreachable;
         #[cfg(feature = "planted-bugs")]
         let is_broken = is_broken && !quorate_planted_bugs::PlantedBug::StalledLeaderStays.is_planted();
         if is_broken {
-            others.retain(|_, peer| verdict::can_rely_on(&own, peer));
+            others.retain(|_, peer| verdict::can_rely_on(&own, peer) && !(is_unreachable && peer.fitness.is_unfit()));
             let partitions = member.replicas.leading();
             partitions.iter().map(|replica| replica.raft()).chain([metadata]).for_each(|led| abdicate(led, &others));
             // If all disks are full, clients need every node to read and trim.
@@ -73,6 +75,10 @@ pub(crate) async fn assess_fitness(member: Arc<Member>) {
         report(&member, &before, &own);
         member.healing.publish(own);
     }
+}
+
+fn is_behind_firewall(member: &Member) -> bool {
+    member.detector.is_behind_firewall(|node| member.peer_statuses.is_up(node), Instant::now())
 }
 
 fn evidence(member: &Member, sample: &Sample, own: &Vitals, others: &BTreeMap<NodeId, Vitals>) -> Evidence {
@@ -89,6 +95,8 @@ fn evidence(member: &Member, sample: &Sample, own: &Vitals, others: &BTreeMap<No
     let is_full = member.space.is_low() || member.space.without_room() > 0 || shortage == Some(Shortage::Room);
     let cut =
         member.detector.cut_off_from().map(|node| format!("it cannot reach node {node}, although other nodes can"));
+    let one_way = || "connections between it and most other nodes can be opened in one direction only".to_owned();
+    let cut = is_behind_firewall(member).then(one_way).or(cut);
     let slow = verdict::slowness(member.identity.node, own, others).filter(|_| {
         let fitness = others.iter().map(|(node, vitals)| (*node, vitals.fitness));
         holds::widespread(&member.metadata.state(), fitness.chain([(member.identity.node, Fitness::Slow)])).is_none()

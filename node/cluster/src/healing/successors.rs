@@ -103,7 +103,7 @@ fn hold(member: &Member, outlook: &Outlook<'_>, old: NodeId) -> Option<String> {
         let (partition, _) = topic.partitions.iter().zip(&outlook.state.topic(topic.id)?.partitions).find(needs_it)?;
         let (index, name) = (partition.index, &topic.name);
         Some(format!(
-            "partition {index} of {name} has no intact majority without it; see `quorate topic describe {name}`"
+            "partition {index} of {name} has no intact majority without it; repair its other replicas, or recover or delete the topic"
         ))
     })
 }

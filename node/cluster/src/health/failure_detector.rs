@@ -38,6 +38,8 @@ const REPORT_AGE_MAX: Duration = Duration::from_millis(400);
 const EXPECTED_FOR: Duration = Duration::from_secs(2);
 /// The number of responses after which a suspected node is trusted again.
 const TRUSTED_AFTER: u32 = 4;
+/// The number of pings that are accepted from a node while no request of this node reaches it.
+const ONE_WAY_PINGS_MAX: u32 = 10;
 
 /// The failure detector's state for one other node.
 #[derive(Clone, Debug)]
@@ -54,6 +56,8 @@ struct Peer {
     waiting: u32,
     /// The number of consecutive refused pings.
     refused_pings: u32,
+    /// The number of its pings since it has responded to a request of this node, and the time of the last one.
+    one_way_pings: (u32, Instant),
     /// True if one of its connections broke, or it refused one, since it was last heard from.
     doubted: bool,
     /// The nodes it suspects, and when it reported them.
@@ -82,6 +86,7 @@ impl Peer {
             responses: 0,
             waiting: 0,
             refused_pings: 0,
+            one_way_pings: (0, now),
             doubted: false,
             suspects,
             reported: now,
@@ -143,6 +148,25 @@ impl FailureDetector {
     /// before the node counts as down.
     pub(crate) fn misses(&self, node: NodeId, now: Instant) -> bool {
         self.peers().get(&node).is_some_and(|peer| peer.doubted || peer.is_silent(now))
+    }
+
+    /// Returns false if a ping must be ignored, because this node cannot open a connection to its sender. Both nodes then
+    /// suspect each other, as on a broken link. `responds` is true if the sender's status reports arrive.
+    pub(crate) fn accepts_ping(&self, from: NodeId, responds: bool, now: Instant) -> bool {
+        self.peers().get_mut(&from).is_none_or(|peer| {
+            peer.one_way_pings = (if responds { 0 } else { peer.one_way_pings.0.saturating_add(1) }, now);
+            // Two overloaded nodes may ignore each other. An occasional response ends that, but is too rare to restore trust.
+            peer.one_way_pings.0 <= ONE_WAY_PINGS_MAX || peer.one_way_pings.0.is_multiple_of(ONE_WAY_PINGS_MAX)
+        })
+    }
+
+    /// Returns true if most other nodes are suspected although they run: they respond to other requests, or their pings are ignored.
+    pub(crate) fn is_behind_firewall(&self, responds: impl Fn(NodeId) -> bool, now: Instant) -> bool {
+        let (suspects, peers) = (self.suspects(), self.peers());
+        let is_ignored =
+            |peer: &Peer| peer.one_way_pings.0 > ONE_WAY_PINGS_MAX && now < peer.one_way_pings.1 + EXPECTED_FOR;
+        let running = suspects.iter().filter(|node| responds(**node) || peers.get(node).is_some_and(is_ignored));
+        2 * running.count() > peers.len()
     }
 
     /// Handles a ping from another node, with the nodes that it suspects and whether it receives this node's responses.
@@ -272,6 +296,7 @@ impl FailureDetector {
         match outcome {
             PingOutcome::Suspects(suspects) => {
                 peer.was_heard(now);
+                peer.one_way_pings.0 = 0;
                 drop(peers);
                 self.record_suspects(node, suspects, now);
             }
@@ -293,171 +318,4 @@ pub(crate) enum PingOutcome {
 }
 
 #[cfg(test)]
-mod tests {
-    use quorate_cluster_config::ReplicaId;
-
-    use super::*;
-
-    fn nodes(ids: &[u64]) -> BTreeSet<NodeId> {
-        ids.iter().copied().map(NodeId).collect()
-    }
-
-    fn voters(ids: &[u64]) -> Vec<Members> {
-        vec![ids.iter().map(|id| (ReplicaId(id + 10), NodeId(*id))).collect()]
-    }
-
-    /// A detector of node 1 at a time when nodes 2 and 3 have just answered.
-    fn detector() -> (FailureDetector, Instant) {
-        let detector = FailureDetector::default();
-        let now = Instant::now();
-        detector.update(&nodes(&[2, 3]), now, false);
-        (detector, now)
-    }
-
-    #[test]
-    fn a_silent_node_is_suspected_and_trusted_again_after_some_answers() {
-        let (detector, now) = detector();
-        assert!(!detector.update(&nodes(&[2, 3]), now + SUSPECT_AFTER / 2, false));
-        let now = now + SUSPECT_AFTER;
-        detector.record_outcome(NodeId(2), PingOutcome::Suspects(vec![]), now);
-        assert!(detector.update(&nodes(&[2, 3]), now, false));
-        assert_eq!(*detector.suspects(), nodes(&[3]));
-        for outcome in 1..=TRUSTED_AFTER {
-            assert_eq!(*detector.suspects(), nodes(&[3]), "{outcome}");
-            detector.record_outcome(NodeId(3), PingOutcome::Suspects(vec![]), now);
-            detector.update(&nodes(&[2, 3]), now, false);
-        }
-        assert!(detector.suspects().is_empty());
-    }
-
-    #[test]
-    fn a_node_whose_process_is_gone_is_suspected_sooner() {
-        let (detector, now) = detector();
-        let soon = now + SUSPECT_REFUSING_AFTER;
-        detector.record_outcome(NodeId(3), PingOutcome::Refused, now);
-        assert!(!detector.update(&nodes(&[2, 3]), soon, false), "a connection may break for another reason");
-        detector.record_outcome(NodeId(3), PingOutcome::Refused, now);
-        assert!(!detector.update(&nodes(&[2, 3]), now, false));
-        assert!(detector.update(&nodes(&[2, 3]), soon, false));
-        assert_eq!(*detector.suspects(), nodes(&[3]));
-    }
-
-    #[test]
-    fn a_node_of_which_a_connection_broke_is_pinged_before_its_time_until_it_answers() {
-        let detector = FailureDetector::default();
-        let now = Instant::now();
-        detector.update(&nodes(&[1, 2, 4]), now, false);
-        let early = || detector.to_ping(NodeId(3), now, false);
-        assert!(early().is_empty());
-        detector.doubt(NodeId(1));
-        assert_eq!(
-            (early(), early()),
-            (vec![(NodeId(1), true)], vec![(NodeId(1), true)]),
-            "even a node that normally sends the pings"
-        );
-        detector.record_outcome(NodeId(1), PingOutcome::Suspects(vec![]), now);
-        assert!(early().is_empty());
-        detector.doubt(NodeId(9));
-        assert!(early().is_empty(), "a node outside the cluster");
-    }
-
-    #[test]
-    fn a_node_is_missed_from_its_first_broken_connection_to_its_first_answer() {
-        let (detector, now) = detector();
-        let missed = |now| [2, 3].map(|node| detector.misses(NodeId(node), now));
-        assert_eq!(missed(now), [false, false]);
-        detector.doubt(NodeId(3));
-        assert_eq!(missed(now), [false, true]);
-        let now = now + SUSPECT_AFTER;
-        detector.update(&nodes(&[2, 3]), now, false);
-        detector.record_outcome(NodeId(3), PingOutcome::Suspects(vec![]), now);
-        assert_eq!(missed(now), [true, false]);
-    }
-
-    #[test]
-    fn one_that_was_asleep_itself_suspects_nobody() {
-        let (detector, now) = detector();
-        assert!(!detector.update(&nodes(&[2, 3]), now + SUSPECT_AFTER * 3, true));
-        assert!(detector.suspects().is_empty());
-    }
-
-    #[test]
-    fn a_leader_is_lost_when_a_majority_of_the_voters_says_so() {
-        let (detector, now) = detector();
-        let (us, three) = (NodeId(1), voters(&[1, 2, 3]));
-        let lost = |voters: &[Members], now| detector.is_lost(NodeId(3), us, voters, now);
-        detector.record_suspects(NodeId(2), vec![NodeId(3)], now);
-        assert!(!lost(&three, now), "this node still hears it");
-        let now = now + SUSPECT_AFTER;
-        detector.record_outcome(NodeId(2), PingOutcome::Suspects(vec![]), now);
-        detector.update(&nodes(&[2, 3]), now, false);
-        assert!(!lost(&three, now), "the other one hears it");
-        detector.record_suspects(NodeId(2), vec![NodeId(3)], now);
-        assert!(lost(&three, now));
-        assert!(!lost(&voters(&[1, 3]), now), "one of two is not a majority");
-        assert!(detector.reaches_majority(us, &three) && !detector.reaches_majority(us, &voters(&[1, 3])));
-        assert!(!lost(&three, now + REPORT_AGE_MAX), "old reports expire");
-    }
-
-    #[test]
-    fn while_a_change_is_under_way_both_majorities_count_and_removed_nodes_count_as_out_of_reach() {
-        let (detector, now) = detector();
-        detector.update(&nodes(&[2, 3, 4]), now, false);
-        let now = now + SUSPECT_AFTER;
-        detector.record_outcome(NodeId(2), PingOutcome::Suspects(vec![NodeId(3), NodeId(4)]), now);
-        detector.update(&nodes(&[2, 3, 4]), now, false);
-        let us = NodeId(1);
-        // Nodes 3 and 4 are down: {1, 2, 3} and {1, 2, 4} each have a majority, although the four nodes do not.
-        let joint = [voters(&[1, 2, 3]), voters(&[1, 2, 4])].concat();
-        assert!(detector.is_lost(NodeId(3), us, &joint, now) && detector.reaches_majority(us, &joint));
-        let other = [voters(&[1, 2, 3]), voters(&[1, 3, 4])].concat();
-        assert!(!detector.is_lost(NodeId(3), us, &other, now) && !detector.reaches_majority(us, &other));
-        assert!(!detector.reaches_majority(us, &voters(&[1, 8, 9])), "8 and 9 are unknown");
-        assert!(detector.knows(NodeId(4)) && !detector.knows(NodeId(8)));
-    }
-
-    #[test]
-    fn nodes_that_are_suspected_have_no_say() {
-        let (detector, now) = detector();
-        let now = now + SUSPECT_AFTER;
-        detector.update(&nodes(&[2, 3]), now, false);
-        detector.record_suspects(NodeId(2), vec![NodeId(3)], now);
-        assert_eq!(*detector.suspects(), nodes(&[2, 3]));
-        let (us, three) = (NodeId(1), voters(&[1, 2, 3]));
-        assert!(!detector.is_lost(NodeId(3), us, &three, now), "this node is the isolated one");
-        assert!(!detector.reaches_majority(us, &three));
-    }
-
-    #[test]
-    fn pings_without_an_answer_are_bounded() {
-        let (detector, now) = detector();
-        for _ in 0..PINGS_MAX {
-            assert_eq!(detector.to_ping(NodeId(1), now, true), [(NodeId(2), true), (NodeId(3), true)]);
-        }
-        assert!(detector.to_ping(NodeId(1), now, true).is_empty());
-        detector.record_outcome(NodeId(3), PingOutcome::None, now);
-        assert_eq!(detector.to_ping(NodeId(1), now, true), [(NodeId(3), true)]);
-    }
-
-    #[test]
-    fn the_lower_id_pings_and_the_other_one_when_that_does_not_come() {
-        let detector = FailureDetector::default();
-        let now = Instant::now();
-        detector.update(&nodes(&[1, 2, 4]), now, false);
-        assert_eq!(detector.to_ping(NodeId(3), now, true), [(NodeId(4), true)]);
-        let now = now + PING_OVERDUE;
-        detector.hear_ping(NodeId(1), vec![], true, now);
-        assert_eq!(detector.to_ping(NodeId(3), now, true), [(NodeId(2), true), (NodeId(4), true)]);
-    }
-
-    #[test]
-    fn a_node_that_does_not_hear_this_one_is_as_good_as_silent() {
-        let (detector, now) = detector();
-        let now = now + SUSPECT_AFTER;
-        detector.hear_ping(NodeId(2), vec![], true, now);
-        detector.hear_ping(NodeId(3), vec![], false, now);
-        detector.update(&nodes(&[2, 3]), now, false);
-        assert_eq!(*detector.suspects(), nodes(&[3]));
-        assert_eq!(detector.to_ping(NodeId(1), now, true), [(NodeId(2), true), (NodeId(3), false)]);
-    }
-}
+mod tests;

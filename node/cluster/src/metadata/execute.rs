@@ -17,8 +17,8 @@ pub enum ExecuteError {
     /// No leader was found in time; nothing happened.
     #[error("the metadata group has no leader; a majority of its nodes must be up")]
     NoLeader,
-    /// The storage of this node does not work; nothing happened.
-    #[error("the disk of this node does not work; try another node, and see `quorate cluster health`")]
+    /// This node has withdrawn; nothing happened.
+    #[error("the disk or the network of this node does not work; try another node, and see `quorate cluster health`")]
     Withdrawn,
     /// A leader received the command, but its response did not arrive.
     #[error("the outcome of the command is unknown: {0}")]

@@ -320,8 +320,9 @@ impl PeerApi for PeerServer {
     }
 
     async fn ping(self, _: Context, from: NodeId, suspects: Vec<NodeId>, heard: bool) -> Vec<NodeId> {
-        if self.cluster.identity().is_none() {
-            // The caller expects the node that previously had this address. That node is gone, so do not respond.
+        let accepts = |us: &Arc<Member>| us.detector.accepts_ping(from, us.peer_statuses.is_up(from), Instant::now());
+        // Without an identity, the caller expects the node that previously had this address. That node is gone.
+        if self.cluster.identity().is_none() || !self.cluster.member().is_none_or(accepts) {
             return std::future::pending().await;
         }
         let hear = |member: &Arc<Member>| member.detector.hear_ping(from, suspects, heard, Instant::now());

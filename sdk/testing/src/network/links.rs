@@ -46,6 +46,8 @@ struct State {
     faults: BTreeMap<u64, Vec<(Link, Rule)>>,
     /// The most severe rule of each link that has any.
     rules: BTreeMap<Link, Rule>,
+    /// The directions in which no connection can be opened.
+    blocked: Vec<Link>,
     connections: Vec<Weak<Connection>>,
     opened_count: u64,
 }
@@ -73,6 +75,13 @@ impl Links {
         self.connections().iter().filter(|connection| uses(connection.link)).for_each(|connection| connection.reset());
     }
 
+    /// Drops the attempts to connect in exactly these directions, as a firewall does. Resets the existing connections.
+    pub fn set_firewall(&self, blocked: &[Link]) {
+        self.state.lock().blocked = blocked.to_vec();
+        self.reset(blocked);
+        self.changed.notify_waiters();
+    }
+
     /// Returns the current rule of a link.
     #[must_use]
     pub fn rule(&self, link: Link) -> Rule {
@@ -87,7 +96,9 @@ impl Links {
         let mut is_lost = false;
         loop {
             let changed = self.changed.notified();
+            let is_blocked = self.state.lock().blocked.contains(&link);
             match self.rule(link).max(self.rule(link.reversed())) {
+                _ if is_blocked => is_lost = true,
                 Rule::Drop => is_lost = true,
                 Rule::Hold => {}
                 _ if is_lost => return Err(io::ErrorKind::ConnectionReset.into()),

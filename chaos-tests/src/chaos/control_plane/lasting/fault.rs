@@ -39,6 +39,8 @@ pub enum LastingFault {
     OneWay,
     /// It loses its link to one other node
     BrokenLink,
+    /// It can open connections to the other nodes but accept none from them, or the reverse
+    Firewall,
     /// A drained node is killed; nothing may be rebuilt
     Drained,
     /// A node is killed while healing is paused; nothing may be rebuilt
@@ -117,6 +119,7 @@ impl Operator<'_> {
             LastingFault::Stutter => {}
             LastingFault::OneWay => self.cluster.break_links(DELAYS, cuts)?,
             LastingFault::BrokenLink => self.cluster.break_links(DELAYS, cuts[..1].to_vec())?,
+            LastingFault::Firewall => self.cluster.set_firewall(&Vec::from_iter(cuts.iter().map(|cut| cut.0)))?,
             _ => node.kill_9(),
         }
         Ok(())

@@ -175,9 +175,14 @@ impl Operator<'_> {
         victim: u64,
         replicas: &BTreeSet<ReplicaId>,
     ) -> Result<(), String> {
-        if !fault.is_damage() {
-            sleep(REBUILD_AFTER * 3 / 2).await;
-        }
+        let has_ended = async || {
+            let nodes = self.client.healing(HealingRequest::Status).await.map_err(failed)?.nodes;
+            let marked =
+                nodes.iter().find(|of| of.node.0 == victim && (of.action.is_some() || of.duration < REBUILD_AFTER));
+            marked.map_or(Ok(()), |of| Err(format!("{of:?}")))
+        };
+        self.wait_until("the rebuild has ended", has_ended).await?;
+        self.wait_until_idle().await?;
         let node = self.node(victim);
         for directory in replicas.iter().map(|replica| node.data_dir.join(format!("replicas/replica-{replica}"))) {
             let names = node.files().list(&directory).unwrap_or_default();
