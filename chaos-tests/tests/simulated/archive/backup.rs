@@ -261,3 +261,16 @@ async fn points_are_whole_while_topics_are_created_all_the_time() {
     let (_cluster, restored) = source.restore(1, &point).await;
     assert_eq!(read(&restored, "orders").await.len(), 10);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slow_cluster_with_transactions_gets_whole_points() {
+    let source = Source::start(&["orders"], 3_600 * SECOND).await;
+    let mut producer = source.client.transactional("writer").build().await.unwrap();
+    let links = (1..=3).flat_map(|from| (1..=3).map(move |to| (Link { from, to }, Rule::Delay(SECOND / 14))));
+    source.cluster.links.install(1, links.collect());
+    let mut transaction = producer.begin();
+    transaction.send(&name("orders"), Record::new("paid", 1)).await.unwrap();
+    transaction.commit().await.unwrap();
+    let (_cluster, restored) = source.restore(1, &source.point(ArchiveRequest::Now).await).await;
+    assert_eq!(read(&restored, "orders").await.len(), 1);
+}

@@ -16,6 +16,7 @@ use super::{
     ArchiveService, own_archive, text,
     upload::{Job, Round},
 };
+use crate::transaction_service::hold::BEGIN_TIMEOUT_MAX;
 
 /// The time that leaders have to confirm their state, and the timeout of a request for it.
 const CONFIRM_TIMEOUT: Duration = Duration::from_millis(700);
@@ -76,7 +77,8 @@ impl ArchiveService {
         nodes: &[NodeId],
         request: Request,
     ) -> Vec<(NodeId, Response)> {
-        let responses = join_all(nodes.iter().map(|node| self.ask(member, *node, request.clone(), CALL_TIMEOUT))).await;
+        let wait = CALL_TIMEOUT + if matches!(request, Request::Hold(_)) { BEGIN_TIMEOUT_MAX } else { Duration::ZERO };
+        let responses = join_all(nodes.iter().map(|node| self.ask(member, *node, request.clone(), wait))).await;
         nodes.iter().zip(responses).filter_map(|(node, response)| Some((*node, response.ok()?))).collect()
     }
 

@@ -20,10 +20,12 @@ use tokio::{
 
 use super::TransactionService;
 
-/// The time for which a hold waits for markers that are on their way.
-const BEGIN_TIMEOUT: Duration = Duration::from_millis(250);
+/// A hold waits for markers that are on their way for this many response times of the coordinators, within these bounds.
+const BEGIN_ROUND_TRIPS: u32 = 10;
+const BEGIN_TIMEOUT_MIN: Duration = Duration::from_millis(250);
+pub(crate) const BEGIN_TIMEOUT_MAX: Duration = Duration::from_secs(2);
 /// The time after which a hold ends without a request.
-const HOLD_MAX: Duration = Duration::from_secs(2);
+const HOLD_MAX: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The lock that the deliveries of all coordinators of a node share.
@@ -60,10 +62,15 @@ impl Gate {
 impl TransactionService {
     /// Holds the markers of the coordinators that this node leads. Returns false if some are on their way for too long.
     pub(crate) async fn hold(self: &Arc<Self>, member: &Arc<Member>, id: u64) -> bool {
-        let deadline = Instant::now() + BEGIN_TIMEOUT;
+        let began = Instant::now();
+        let load = |index| async move {
+            self.query(member, index, began + BEGIN_TIMEOUT_MAX / 3, |_| ()).await.map(|()| (index, began.elapsed()))
+        };
+        let (coordinators, times): (Vec<_>, Vec<_>) =
+            join_all((0..COORDINATOR_GROUPS).map(load)).await.into_iter().flatten().unzip();
+        let round_trip = times.into_iter().max().unwrap_or_default();
+        let deadline = began + (BEGIN_ROUND_TRIPS * round_trip).clamp(BEGIN_TIMEOUT_MIN, BEGIN_TIMEOUT_MAX);
         let decided = |index| self.query(member, index, deadline, |state| state.decided_numbers());
-        let loaded = join_all((0..COORDINATOR_GROUPS).map(decided)).await;
-        let coordinators: Vec<_> = (0..).zip(loaded).filter_map(|(index, loaded)| loaded.ok().map(|_| index)).collect();
         let loads = self.gate.loads.load(SeqCst);
         // A new coordinator completes the deliveries of its predecessor, but may not have entered the gate yet.
         let drain = async |index| {

@@ -6,7 +6,7 @@
 
 mod actor;
 mod exchange;
-mod hold;
+pub(crate) mod hold;
 mod resolver;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
