@@ -122,3 +122,19 @@ async fn a_follower_that_is_cut_off_sends_its_clients_away() {
         .await;
     nodes.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_leader_rejects_a_fetch_for_an_earlier_epoch() {
+    let (mut nodes, leader, follower) = leader_and_follower().await;
+    nodes.stop_one(leader.index).await;
+    let mut clients = [follower.client, Client::connect(&nodes.config(3 - leader.index - follower.index).listen).await];
+    let mut codes = async |epoch| {
+        let mut request = from_rack("", 0, Duration::ZERO);
+        request.topics[0].partitions[0].current_leader_epoch = epoch;
+        [clients[0].fetch(&request).await[0].error_code, clients[1].fetch(&request).await[0].error_code]
+    };
+    for (epoch, expected) in [(-1, ErrorCode::NONE), (0, ErrorCode::NONE), (1, ErrorCode::FENCED_LEADER_EPOCH)] {
+        eventually(async || codes(epoch).await.contains(&expected).then_some(())).await;
+    }
+    nodes.stop().await;
+}

@@ -126,6 +126,12 @@ impl PartitionReader {
         self.isolation == Isolation::Committed && self.has_transactions
     }
 
+    /// The current term of the replica.
+    #[must_use]
+    pub fn term(&self) -> u64 {
+        self.replica.term()
+    }
+
     /// The first offset that is retained.
     #[must_use]
     pub fn log_start_offset(&self) -> u64 {

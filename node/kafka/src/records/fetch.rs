@@ -55,6 +55,8 @@ const LEADER_HINTS_SINCE: i16 = 16;
 struct PartitionFetch {
     index: i32,
     offset: u64,
+    /// The leader epoch that the client knows, or -1.
+    leader_epoch: i32,
     bytes_max: usize,
     reader: Result<PartitionReader, KafkaError>,
     /// The end of the visible records at the last refresh: the high watermark, or the last stable offset.
@@ -223,6 +225,7 @@ impl PartitionFetch {
         Self {
             index: requested.partition,
             offset: offset.unwrap_or(0),
+            leader_epoch: requested.current_leader_epoch,
             bytes_max: usize::try_from(requested.partition_max_bytes).unwrap_or(0).clamp(1, limits::FETCH_BYTES_MAX),
             reader: reader().map(|reader: PartitionReader| reader.with_isolation(isolation)),
             visible_end: 0,
@@ -245,6 +248,11 @@ impl PartitionFetch {
             if self.follower.is_some() {
                 // The client may have read further on the leader. The fetch then waits for this replica.
                 return Ok(reader.visible_end());
+            }
+            // If librdkafka gets records of a new epoch while it validates its position, it may seek back and read them twice.
+            // No leader has epoch 0, so a client that sends it does not track epochs.
+            if u64::try_from(self.leader_epoch).is_ok_and(|known| (1..reader.term()).contains(&known)) {
+                return Err(ErrorCode::FENCED_LEADER_EPOCH.into());
             }
             // An offset between the last stable offset and the high watermark is valid.
             let is_in_range = self.offset <= reader.confirmed_end(confirmed_until).await?;
@@ -348,6 +356,7 @@ fn code(code: ErrorCode) -> ErrorCode {
         | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
         | ErrorCode::UNKNOWN_TOPIC_ID
         | ErrorCode::INVALID_REQUEST
+        | ErrorCode::FENCED_LEADER_EPOCH
         | ErrorCode::TOPIC_AUTHORIZATION_FAILED
         | ErrorCode::KAFKA_STORAGE_ERROR => code,
         ErrorCode::INVALID_TOPIC_EXCEPTION => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
