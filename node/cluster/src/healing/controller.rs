@@ -92,9 +92,6 @@ impl Controller {
                         .commands
                         .extend(needless.map(|row| MetadataCommand::CancelMove { partition: row.partition }));
                     decision.commands.push(MetadataCommand::Heal(HealingChange::Restore(node)));
-                } else if begun.is_some() {
-                    let message = "it works again; its rebuild ends if that lasts".to_owned();
-                    decision.actions.push(Action { node, kind: None, message });
                 }
                 continue;
             };

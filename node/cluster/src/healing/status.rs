@@ -22,6 +22,9 @@ impl Member {
             let actions = all.values().flat_map(|vitals| &vitals.actions).filter(|(about, _)| *about == node);
             let mut actions: Vec<&str> = actions.map(|(_, action)| action.as_str()).collect();
             actions.dedup();
+            if actions.is_empty() && state.healing().rebuilds.contains_key(&node) {
+                actions.push("it gets no replicas until it has worked for a while");
+            }
             let mut healing = NodeHealing::new(node, vitals.fitness.name(), vitals.cause.clone(), vitals.duration);
             healing.action = (!actions.is_empty()).then(|| actions.join("; "));
             status.nodes.extend((vitals.fitness != Fitness::Fit || healing.action.is_some()).then_some(healing));

@@ -177,8 +177,7 @@ impl Operator<'_> {
     ) -> Result<(), String> {
         let has_ended = async || {
             let nodes = self.client.healing(HealingRequest::Status).await.map_err(failed)?.nodes;
-            let marked =
-                nodes.iter().find(|of| of.node.0 == victim && (of.action.is_some() || of.duration < REBUILD_AFTER));
+            let marked = nodes.iter().find(|of| of.node.0 == victim && of.action.is_some());
             marked.map_or(Ok(()), |of| Err(format!("{of:?}")))
         };
         self.wait_until("the rebuild has ended", has_ended).await?;
