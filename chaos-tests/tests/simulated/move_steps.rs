@@ -52,8 +52,8 @@ async fn metadata_leader(client: &Client) -> Option<usize> {
 }
 
 /// Kills the metadata leader as soon as a move is at this step. Returns the victim, and whether the other nodes still saw the step
-/// afterwards: then no new leader had continued the move yet.
-async fn kill_at(cluster: &mut Cluster, step: MoveStep) -> Option<(bool, usize)> {
+/// afterwards: then no new leader had continued the move yet. `begin` is called once the step can be observed.
+async fn kill_at(cluster: &mut Cluster, step: MoveStep, begin: impl FnOnce()) -> Option<(bool, usize)> {
     let client = cluster.client().await;
     let victim = metadata_leader(&client).await?;
     let others: Vec<String> = cluster
@@ -64,6 +64,7 @@ async fn kill_at(cluster: &mut Cluster, step: MoveStep) -> Option<(bool, usize)>
         .map(|(_, node)| node.client_address())
         .collect();
     let others = connect(&others.join(","), Duration::from_secs(15)).await;
+    begin();
     let deadline = Instant::now() + WITHIN;
     while at_step(&others, step).await == 0 {
         assert!(Instant::now() < deadline, "no move came to the step {step:?}");
@@ -106,16 +107,17 @@ async fn the_metadata_leader_is_killed_during(step: MoveStep) {
             })
             .await;
             let canceling = cluster.client().await;
-            let cancel = tokio::spawn(async move { canceling.remove_node(NodeId(4), None).await });
+            let mut cancel = tokio::task::JoinSet::new();
+            let begin = || drop(cancel.spawn(async move { canceling.remove_node(NodeId(4), None).await }));
             stays = true;
-            let killed = kill_at(&mut cluster, step).await;
-            drop(cancel.await);
+            let killed = kill_at(&mut cluster, step, begin).await;
+            cancel.join_next().await;
             if settle(&mut cluster, killed).await {
                 break;
             }
             continue;
         }
-        let killed = kill_at(&mut cluster, step).await;
+        let killed = kill_at(&mut cluster, step, || ()).await;
         if settle(&mut cluster, killed).await {
             break;
         }
