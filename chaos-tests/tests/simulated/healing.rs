@@ -6,7 +6,10 @@ use quorate::{Client, NodeId, NodeState, TopicConfig, TopicName};
 use quorate_chaos_tests::harness::{
     Cluster, Node, NodeKind, Writers, assert_exactly_once, connect, create_topic, until, wait_until_healthy,
 };
-use quorate_chaos_tests::proxy::{Link, Rule};
+use quorate_chaos_tests::{
+    node_faults::NodeFaults,
+    proxy::{Link, Rule},
+};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -106,4 +109,22 @@ async fn a_new_partition_gets_a_leader_although_its_first_candidate_never_return
     };
     let (name, config) = ("new".parse().unwrap(), TopicConfig { partitions: 3, ..TopicConfig::default() });
     tokio::join!(create_topic(&client, &name, config), kill).0.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn split_votes_end_although_all_disks_are_slow() {
+    let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
+    let victim = cluster.client().await.cluster_info().await.unwrap().metadata_leader.unwrap().0 % 3 + 1;
+    let client = connect(&cluster.nodes[victim as usize % 3].client_address(), WITHIN).await;
+    let topic = cluster.create_topic(&client, "orders", 12).await;
+    wait_until_healthy(&client).await;
+    let slow = NodeFaults { sync_delay_ms: 900, ..NodeFaults::default() };
+    cluster.nodes.iter().for_each(|node| node.set_faults(slow).unwrap());
+    cluster.nodes[victim as usize - 1].kill_9();
+    let is_led = async || {
+        let partitions = client.topic(&topic).await.map_err(|error| error.to_string())?.partitions;
+        let unled = partitions.iter().find(|of| of.leader.is_none_or(|leader| leader.0 == victim));
+        unled.map_or(Ok(()), |partition| Err(format!("{partition:?}")))
+    };
+    until("all partitions have a leader", WITHIN, is_led).await;
 }

@@ -32,6 +32,9 @@ const URGENT_INTERVAL: Duration = Duration::from_millis(50);
 const GRACE: Duration = Duration::from_millis(300);
 /// The time allowed for an election in progress: its votes must be written to disk.
 const ELECTION_MAX: Duration = Duration::from_secs(1);
+/// The random time that is added to it. It doubles with each consecutive failed election, this many times at most.
+const ELECTION_SPREAD: Duration = Duration::from_millis(500);
+const DOUBLINGS_MAX: u32 = 3;
 /// A status that arrives this soon after the vote may predate it.
 const STATUS_AFTER: Duration = Duration::from_millis(450);
 /// The delay before a replica stands for election, per replica ranked ahead of it.
@@ -58,6 +61,10 @@ struct Watch {
     rank: Option<u32>,
     /// The earliest time of its next attempt.
     next: Instant,
+    /// The number of consecutive terms before this one that had no leader.
+    failures: u32,
+    /// The time after which an election in this term counts as failed.
+    election_timeout: Duration,
 }
 
 /// The elections of one node.
@@ -140,9 +147,9 @@ impl Elections {
     /// reach a majority.
     fn check_replica(&mut self, member: &Member, replica: &RaftReplica, led: &Led) {
         let (us, now) = (member.identity.node, Instant::now());
-        let watch = self.watched.entry(replica.id()).or_insert_with(|| Watch::new(replica.ballot(), now));
+        let watch = self.watched.entry(replica.id()).or_insert_with(|| Watch::new(replica.ballot(), 0, now));
         if !replica.is_current(&watch.ballot) {
-            *watch = Watch::new(replica.ballot(), now);
+            *watch = watch.followed_by(replica.ballot(), now);
         }
         let ballot = &watch.ballot;
         replica.mute(ballot.role == Role::Leader && !member.detector.reaches_majority(us, &ballot.quorums));
@@ -249,8 +256,18 @@ impl Elections {
 }
 
 impl Watch {
-    fn new(ballot: Ballot, now: Instant) -> Self {
-        Self { ballot, since: now, doubt: None, gone: None, rank: None, next: now }
+    fn new(ballot: Ballot, failures: u32, now: Instant) -> Self {
+        let spread = ELECTION_SPREAD * (1 << failures.min(DOUBLINGS_MAX));
+        let election_timeout = ELECTION_MAX + spread.mul_f64(rand::random());
+        Self { ballot, since: now, doubt: None, gone: None, rank: None, next: now, failures, election_timeout }
+    }
+
+    fn followed_by(&self, ballot: Ballot, now: Instant) -> Self {
+        let failures = match self.ballot.is_elected() {
+            true => 0,
+            false => self.failures.saturating_add(u32::from(ballot.term() > self.ballot.term())),
+        };
+        Self::new(ballot, failures, now)
     }
 }
 
@@ -282,7 +299,7 @@ fn is_gone(member: &Member, replica: ReplicaId, watch: &Watch, led: &Led) -> boo
     let lost = ballot.node().is_some_and(lost);
     if !ballot.is_elected() {
         // An election is under way, or has failed.
-        return lost || known >= ELECTION_MAX && !led.has_leader(member, replica, ballot);
+        return lost || known >= watch.election_timeout && !led.has_leader(member, replica, ballot);
     }
     if ballot.candidate() == replica {
         // This replica led before its node was restarted.

@@ -26,6 +26,8 @@ use crate::{
 pub(in crate::chaos) const REBUILD_AFTER: Duration = Duration::from_secs(10);
 /// The timeout for each reaction of the cluster that needs no rebuild.
 const REACTION_MAX: Duration = Duration::from_secs(45);
+/// The timeout for each partition to acknowledge further writes during a rebuild.
+const OUTAGE_MAX: Duration = Duration::from_secs(20);
 /// Less than the time for which a node that has recovered gets no leadership.
 const PROBATION: Duration = Duration::from_secs(20);
 
@@ -73,7 +75,10 @@ impl Operator<'_> {
                 victim = self.rejoin(fault, victim).await?;
             }
             if is_rebuilt {
-                self.wait_for_full_strength(old).await?;
+                tokio::select! {
+                    rebuilt = self.wait_for_full_strength(old) => rebuilt?,
+                    outage = self.first_outage() => return Err(format!("during the rebuild: {outage}")),
+                }
                 self.steps.push(format!("full strength after {:.1} s", began.elapsed().as_secs_f64()));
                 self.survive_another_failure(victim).await?;
             }
@@ -158,6 +163,16 @@ impl Operator<'_> {
             weak.map_or(Ok(Ok(())), |weak| Err(format!("{weak:?}")))
         };
         eventually("all partitions have their full number of replicas", TASKS_MAX, look).await?.0
+    }
+
+    /// Returns only if a partition stops acknowledging writes.
+    async fn first_outage(&self) -> String {
+        let Some(recorder) = self.recorder else { return "the clients have stopped".to_owned() };
+        loop {
+            if let Err(outage) = writable(recorder, None, OUTAGE_MAX).await {
+                return outage;
+            }
+        }
     }
 
     async fn survive_another_failure(&mut self, victim: u64) -> Result<(), String> {
