@@ -233,7 +233,7 @@ fn another_disk_format_is_named() {
     let (_data, dir) = data_dir();
     for path in segments(&dir) {
         let mut bytes = fs::read(&path).unwrap();
-        bytes[4] = 7;
+        bytes[4..128].fill(7);
         fs::write(&path, bytes).unwrap();
     }
     let output = inspect(&dir, &[]);

@@ -85,12 +85,12 @@ pub enum SegmentHeaderError {
     Format(u8),
 }
 
-/// Returns true if the checksum proves that this build's format number was overwritten together with the bytes after it.
+/// Returns true if the checksum proves that this build's format number was overwritten, alone or with the bytes after it.
 fn has_damage_around_format(bytes: &[u8]) -> bool {
     let Some(mut restored) = bytes.first_chunk::<SEGMENT_HEADER_SIZE>().copied() else { return false };
     (0..=2).any(|vote| {
         restored[4..8].copy_from_slice(&[FORMAT, vote, 0, 0]);
-        restored[5..8] != bytes[5..8] && crc32c(&restored[..CHECKSUM_AT]) == u32_at(bytes, CHECKSUM_AT)
+        crc32c(&restored[..CHECKSUM_AT]) == u32_at(bytes, CHECKSUM_AT)
     })
 }
 

@@ -314,7 +314,7 @@ fn another_format_is_named() {
     let fixture = rolled();
     let begun = |path: &PathBuf| fixture.disk.bytes(path)[0] != 0;
     for path in fixture.segments().iter().filter(|path| begun(path)) {
-        fixture.disk.damage(path, |bytes| bytes[4] = 9);
+        fixture.disk.damage(path, |bytes| bytes[4..128].fill(9));
     }
     let (found, frames) = look(&fixture, HEADERS);
     assert_eq!((found.replica, frames.len()), (None, 0));

@@ -75,7 +75,7 @@ fn a_torn_tail_is_not_cut_when_the_log_is_then_too_short() {
 fn another_disk_format_is_refused() {
     let mut fixture = closed();
     for format in [0, 2] {
-        fixture.disk.damage(&segment(1), |bytes| bytes[4] = format);
+        fixture.disk.damage(&segment(1), |bytes| bytes[4..128].fill(format));
         let error = refused(&mut fixture);
         assert!(matches!(error, OpenError::Format { found, supported: 1, .. } if found == format), "{error}");
     }

@@ -24,6 +24,8 @@ fn other_versions_of_a_segment_are_refused_by_their_number() {
     for format in OTHERS {
         let mut bytes = first(".log");
         bytes[4] = format;
+        assert!(matches!(SegmentHeader::decode(&bytes), Err(SegmentHeaderError::Damaged(_))), "the checksum is of 1");
+        set_version(&mut bytes[..SEGMENT_HEADER_SIZE], format);
         for size in [5, 64, bytes.len()] {
             assert_eq!(SegmentHeader::decode(&bytes[..size]), Err(SegmentHeaderError::Format(format)));
         }
@@ -68,7 +70,7 @@ fn a_log_with_a_segment_of_another_version_is_refused_and_left_alone() {
     for format in OTHERS {
         let mut files = fixture::files();
         let newest = files.iter_mut().rfind(|(name, _)| name.ends_with(".log")).unwrap();
-        newest.1[4] = format;
+        set_version(&mut newest.1[..SEGMENT_HEADER_SIZE], format);
         let expected_path = Path::new("/log").join(&newest.0);
         let contents: Vec<(PathBuf, Vec<u8>)> =
             files.into_iter().map(|(name, bytes)| (Path::new("/log").join(name), bytes)).collect();
@@ -92,10 +94,10 @@ fn changed(suffix: &str, change: impl Fn(&mut [u8])) -> Disk {
     Disk::of(&Vec::from_iter(files.into_iter().map(|(name, bytes)| (Path::new("/log").join(name), bytes))))
 }
 
-/// Sets the version of a checkpoint or an index, with a valid checksum.
-fn make_newer(bytes: &mut [u8]) {
+/// Sets the version of a segment header, a checkpoint or an index, with a valid checksum.
+fn set_version(bytes: &mut [u8], format: u8) {
     let (content, checksum) = bytes.split_last_chunk_mut().unwrap();
-    content[4] = 2;
+    content[4] = format;
     *checksum = crc32c::crc32c(content).to_le_bytes();
 }
 
@@ -112,7 +114,10 @@ fn assert_unsupported(disk: &Disk, expected: &str) {
 
 #[test]
 fn a_newer_checkpoint_is_not_taken_for_a_damaged_one() {
-    assert_unsupported(&changed(".checkpoint", make_newer), ".checkpoint: disk format 2 is not supported");
+    assert_unsupported(
+        &changed(".checkpoint", |bytes| set_version(bytes, 2)),
+        ".checkpoint: disk format 2 is not supported",
+    );
     assert!(open(&changed("5.checkpoint", |bytes| bytes[4] = 2)).is_ok(), "a damaged one is ignored");
 }
 
@@ -131,7 +136,7 @@ fn a_synced_entry_of_a_newer_kind_is_not_taken_for_damage() {
 
 #[test]
 fn a_newer_index_is_neither_used_nor_overwritten() {
-    let (disk, intact) = (changed(".index", make_newer), changed("", |_| {}));
+    let (disk, intact) = (changed(".index", |bytes| set_version(bytes, 2)), changed("", |_| {}));
     let (before, read) = (disk.contents(), |disk: &Disk| fixture::opened(disk.vfs(), Path::new("/log")));
     assert_eq!(read(&disk), read(&intact));
     assert!(disk.contents() == before);
@@ -140,7 +145,7 @@ fn a_newer_index_is_neither_used_nor_overwritten() {
 #[test]
 fn an_inspection_does_not_report_a_newer_file_as_damage() {
     for suffix in [".index", ".checkpoint"] {
-        let vfs = changed(suffix, make_newer).vfs();
+        let vfs = changed(suffix, |bytes| set_version(bytes, 2)).vfs();
         let error = inspect(&*vfs, Path::new("/log"), InspectOptions::default(), &mut |_| Ok(())).unwrap_err();
         assert!(error.to_string().contains(&format!("{suffix}: disk format 2 is not supported")), "{error}");
     }

@@ -147,7 +147,7 @@ fn change_format_of_frame(disk: &Disk) {
 fn the_journal_of_a_later_build_is_left_to_that_build() {
     let disk = crashed(2);
     let later: [fn(&Disk); 2] = [change_format_of_frame, |disk| {
-        disk.damage(&directory(1).join(format!("{:020}.log", 0)), |bytes| bytes[4] = 9);
+        disk.damage(&directory(1).join(format!("{:020}.log", 0)), |bytes| bytes[4..128].fill(9));
     }];
     for change in later {
         let disk = disk.fork();
