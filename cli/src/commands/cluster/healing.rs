@@ -108,7 +108,8 @@ impl View for HealingView {
         let mut lines =
             Vec::from_iter(self.paused_for_seconds.map(|left| format!("healing is paused for another {}", time(left))));
         for NodeView { node, fitness, cause, duration_seconds, action } in &self.nodes {
-            lines.push(format!("node {node} has been {fitness} for {}: {cause}", time(*duration_seconds)));
+            let colon = if cause.is_empty() { "" } else { ": " };
+            lines.push(format!("node {node} has been {fitness} for {}{colon}{cause}", time(*duration_seconds)));
             lines.extend(action.iter().map(|action| format!("  {action}")));
         }
         let lines: Vec<_> = lines.iter().map(|line| visible(line, "")).collect();

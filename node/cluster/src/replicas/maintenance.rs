@@ -27,13 +27,15 @@ const RETAINED_AT_ONCE: usize = 16;
 /// replicas, including followers, seal their segments in time for that, because only whole segments are deleted.
 pub(crate) async fn delete_old_records(member: Arc<Member>) {
     // One pass seals a segment and the next finds it expired: both fit into one check interval.
-    let (mut ticks, mut was_current) = (every(member.config.retention.check_interval / 2), false);
+    let (mut ticks, mut misses) = (every(member.config.retention.check_interval / 2), 0_u64);
     loop {
         for expires in [true, false] {
             ticks.tick().await;
             // With stale metadata, a topic may have been protected or given a longer retention.
             let is_current = member.refresh_metadata(REFRESH_TIMEOUT).await;
-            if std::mem::replace(&mut was_current, is_current) && !is_current {
+            misses = if is_current { 0 } else { misses + 1 };
+            // A single miss is normal at startup and during an election.
+            if misses == 2 {
                 tracing::warn!("retention is suspended until the metadata leader responds");
             }
             let groups = member.replicas.all_running();
