@@ -10,7 +10,7 @@ use std::{
 use parking_lot::Mutex;
 
 use crate::{
-    JournalOptions, LogWriters, ScrubOptions, TailCache, WriterStats,
+    BackgroundBudget, JournalOptions, LogWriters, ScrubOptions, TailCache, WriterStats,
     journal::{Journals, discard_obsolete},
     open_logs::OpenLogs,
     read::OpenSegments,
@@ -62,6 +62,7 @@ pub struct EngineStats {
 pub struct LogEngine {
     writers: Arc<LogWriters>,
     cache: TailCache,
+    background: Arc<BackgroundBudget>,
     common: Common,
     logs: Arc<OpenLogs>,
     scrubbed: Arc<ScrubCounters>,
@@ -86,13 +87,15 @@ impl LogEngine {
         let maintenance = Maintenance::start()?;
         let logs = Arc::<OpenLogs>::default();
         let scrubbed = Arc::<ScrubCounters>::default();
+        let background = Arc::<BackgroundBudget>::default();
         let scrubber = match options.scrub {
-            Some(scrub) => Some(Scrubber::start(scrub, logs.clone(), scrubbed.clone())?),
+            Some(scrub) => Some(Scrubber::start(scrub, logs.clone(), scrubbed.clone(), background.clone())?),
             None => None,
         };
         Ok(Arc::new(Self {
             writers: LogWriters::start(threads, of_threads)?,
             cache: TailCache::new(options.tail_cache_bytes),
+            background,
             common: Common {
                 open_segments: Arc::new(OpenSegments::new(options.open_segments_max)),
                 maintenance: maintenance.queue(),
@@ -186,6 +189,12 @@ impl LogEngine {
     /// always open.
     pub fn set_open_logs_max(&self, logs: usize) {
         self.logs.set_max(logs);
+    }
+
+    /// The budget that all background work of the node shares.
+    #[must_use]
+    pub fn background(&self) -> &Arc<BackgroundBudget> {
+        &self.background
     }
 
     pub(crate) fn writers(&self) -> &Arc<LogWriters> {

@@ -12,6 +12,7 @@
 //! This crate contains no Raft, networking or async code. The caller interprets the entries (offsets, producers,
 //! membership).
 
+mod background;
 mod engine;
 mod error;
 mod format;
@@ -32,6 +33,7 @@ mod state;
 mod vfs;
 mod write;
 
+pub use background::{BackgroundBudget, BackgroundWork};
 pub use engine::{EngineOptions, EngineStats, LogEngine};
 pub use error::{LogFailure, OpenError, ReadError};
 pub use format::{

@@ -14,7 +14,7 @@ use std::{ops::RangeInclusive, path::Path, sync::Arc};
 use bytes::{Bytes, BytesMut};
 
 use crate::{
-    Completion, Frame, Hole, IndexFile, LogEngine, LogFailure, LogStart, OpenError, Opened, Recovery,
+    BackgroundBudget, Completion, Frame, Hole, IndexFile, LogEngine, LogFailure, LogStart, OpenError, Opened, Recovery,
     SEGMENT_HEADER_SIZE, ScrubReport, Vfs, Vote,
     format::BATCH_FRAME_SIZE_MIN,
     recover, scrub,
@@ -56,7 +56,7 @@ pub struct Log {
     shared: Arc<Shared>,
     writer: WriterHandle,
     /// Keeps the engine's threads running while the log is open.
-    _engine: Arc<LogEngine>,
+    engine: Arc<LogEngine>,
 }
 
 impl std::fmt::Debug for Log {
@@ -75,7 +75,7 @@ impl Drop for Log {
 impl Log {
     pub(crate) fn new(shared: Arc<Shared>, engine: Arc<LogEngine>) -> Self {
         engine.logs().add(&shared);
-        Self { shared, writer: engine.writers().assign(), _engine: engine }
+        Self { shared, writer: engine.writers().assign(), engine }
     }
 
     /// Opens or creates the log in `directory`. Blocks. Recovery passes the log's contents to `recovery`.
@@ -90,6 +90,12 @@ impl Log {
         recovery: &mut dyn Recovery,
     ) -> Result<Opened, OpenError> {
         recover::open(engine, vfs, directory, options, recovery)
+    }
+
+    /// See [`LogEngine::background`].
+    #[must_use]
+    pub fn background(&self) -> &BackgroundBudget {
+        self.engine.background()
     }
 
     /// One past the last log index.

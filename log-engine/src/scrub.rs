@@ -10,7 +10,7 @@ use std::{
 };
 
 use crate::{
-    FrameError, Hole, ReadError, SegmentExtent,
+    BackgroundBudget, BackgroundWork, FrameError, Hole, ReadError, SegmentExtent,
     open_logs::OpenLogs,
     read::{Stretch, Walk, open_segment_file},
     shared::Shared,
@@ -76,10 +76,17 @@ impl Stop {
 pub(crate) struct Scrubber(Arc<Stop>);
 
 impl Scrubber {
-    pub(crate) fn start(options: ScrubOptions, logs: Arc<OpenLogs>, counters: Arc<ScrubCounters>) -> io::Result<Self> {
+    pub(crate) fn start(
+        options: ScrubOptions,
+        logs: Arc<OpenLogs>,
+        counters: Arc<ScrubCounters>,
+        budget: Arc<BackgroundBudget>,
+    ) -> io::Result<Self> {
         let stop = Arc::new(Stop::default());
         let mine = stop.clone();
-        std::thread::Builder::new().name("log-scrubber".into()).spawn(move || run(options, &logs, &counters, &mine))?;
+        std::thread::Builder::new()
+            .name("log-scrubber".into())
+            .spawn(move || run(options, &logs, &counters, &budget, &mine))?;
         Ok(Self(stop))
     }
 }
@@ -91,12 +98,12 @@ impl Drop for Scrubber {
     }
 }
 
-fn run(options: ScrubOptions, logs: &OpenLogs, counters: &ScrubCounters, stop: &Stop) {
+fn run(options: ScrubOptions, logs: &OpenLogs, counters: &ScrubCounters, budget: &BackgroundBudget, stop: &Stop) {
     // Delay the first pass, so that it does not slow down the startup of the node.
     let mut next = options.interval.min(Duration::from_secs(60));
     while !stop.wait(next) {
         let begun = Instant::now();
-        let mut pace = Pace { bytes_per_second: options.bytes_per_second.max(1), begun, bytes: 0, stop };
+        let mut pace = Pace { bytes_per_second: options.bytes_per_second.max(1), due: begun, budget, stop };
         for log in logs.all() {
             let Some(log) = log.upgrade() else { continue };
             let Some(report) = scrub(&log, &mut |bytes| pace.read(bytes)) else { return };
@@ -111,17 +118,19 @@ fn run(options: ScrubOptions, logs: &OpenLogs, counters: &ScrubCounters, stop: &
 /// Limits the rate of the reads.
 struct Pace<'a> {
     bytes_per_second: u64,
-    begun: Instant,
-    bytes: u64,
+    /// The earliest start of the last read.
+    due: Instant,
+    budget: &'a BackgroundBudget,
     stop: &'a Stop,
 }
 
 impl Pace<'_> {
     /// Waits as long as reading these bytes should take. Returns whether to continue.
     fn read(&mut self, bytes: u64) -> bool {
-        self.bytes += bytes;
-        let due = Duration::from_secs_f64(self.bytes as f64 / self.bytes_per_second as f64);
-        !self.stop.wait(due.saturating_sub(self.begun.elapsed()))
+        let now = Instant::now();
+        let limited = self.due + Duration::from_secs_f64(bytes as f64 / self.bytes_per_second as f64);
+        self.due = limited.max(self.budget.spend(BackgroundWork::Scrub, bytes, now).unwrap_or(now));
+        !self.stop.wait(self.due - now)
     }
 }
 

@@ -38,8 +38,9 @@ impl CatchUp {
 
     /// Waits until the limit allows these bytes.
     pub(crate) async fn spend(&self, bytes: u64) {
-        if self.rate > 0 {
-            tokio::time::sleep_until(self.due(Instant::now(), bytes)).await;
+        let now = Instant::now();
+        if let Some(due) = (self.rate > 0).then(|| self.due(now, bytes)).filter(|due| *due > now) {
+            tokio::time::sleep_until(due).await;
         }
     }
 

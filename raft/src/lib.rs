@@ -7,6 +7,7 @@
 //! Out of scope: sockets, clients, and deciding which replicas a node runs.
 
 mod append_session;
+mod background;
 mod catch_up;
 mod changes;
 mod checkpoint;

@@ -318,7 +318,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
         let is_old = self.is_old(start);
         let begins_anew = is_old && self.1 != Some(start);
         let end = if begins_anew { start + 1 } else { end };
-        let bytes_max = if is_old { self.0.catch_up.step(READ_BYTES_MAX) } else { READ_BYTES_MAX };
+        let bytes_max =
+            if is_old { self.0.catch_up.step(self.0.log.background().step(READ_BYTES_MAX)) } else { READ_BYTES_MAX };
         let entries = self.read(start, end, bytes_max).await?;
         self.1 = Some(start + entries.len() as u64);
         Ok(entries)

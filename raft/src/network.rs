@@ -15,9 +15,11 @@ use openraft::{
     },
 };
 use quorate_cluster_config::{GroupKind, NodeId, ReplicaId};
+use quorate_log_engine::BackgroundBudget;
 
 use crate::{
     catch_up::CatchUp,
+    clock::WallClock,
     codec::{self, Call},
     transport::{BoxFuture, Lane, PeerTransport, Route},
     types::{TypeConfig, Vote},
@@ -48,6 +50,8 @@ pub(crate) struct NetworkFactory {
     pub(crate) replica: ReplicaId,
     pub(crate) is_old: IsOld,
     pub(crate) catch_up: CatchUp,
+    pub(crate) background: Arc<BackgroundBudget>,
+    pub(crate) clock: Arc<dyn WallClock>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
@@ -55,8 +59,8 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
 
     async fn new_client(&mut self, target: ReplicaId, node: &NodeId) -> Network {
         let route = Route { kind: self.kind, from: self.replica, to: target, node: *node };
-        let Self { transport, is_old, catch_up, .. } = self.clone();
-        Network(LaneSelector { transport, route, is_old, catch_up, acknowledged: Arc::default() })
+        let Self { transport, is_old, catch_up, background, clock, .. } = self.clone();
+        Network(LaneSelector { transport, route, is_old, catch_up, background, clock, acknowledged: Arc::default() })
     }
 }
 

@@ -134,6 +134,8 @@ impl RaftReplica {
             replica,
             is_old: Arc::new(move |index| log.is_old(index)),
             catch_up: environment.catch_up.clone(),
+            background: environment.engine.background().clone(),
+            clock: environment.clock.clone(),
         };
         let marked = Mutex::new(store.committed());
         let raft = Raft::new(replica, config, network, store.clone(), machine).await.map_err(|error| {

@@ -37,15 +37,18 @@ pub(super) async fn fetch(
     let mut wanted = request.offset;
     loop {
         reader.check()?;
-        if let Some(download) = reader.download() {
+        if let Some(delay) = reader.delay() {
             let late = || {
                 ApiError::new(
                     ErrorCode::Storage,
-                    format!("offset {} is in the archive, which has not responded yet", request.offset),
+                    format!(
+                        "offset {} is throttled, or is in the archive, which has not responded yet",
+                        request.offset
+                    ),
                 )
             };
-            let downloaded = timeout_at(deadline, download).await.unwrap_or_else(|_| Err(late()));
-            reader.check().and(downloaded)?;
+            let ended = timeout_at(deadline, delay).await.unwrap_or_else(|_| Err(late()));
+            reader.check().and(ended)?;
         }
         let is_late = timeout_at(until, reader.wait_for(wanted)).await.is_err();
         let high_watermark = reader.visible_end();

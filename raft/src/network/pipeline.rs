@@ -14,19 +14,23 @@ use std::{
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use openraft::{
+    EntryPayload,
     errors::{RPCError, Unreachable},
     raft::{AppendEntriesRequest, AppendError, AppendResult},
 };
 use quorate_cluster_config::GroupKind;
+use quorate_log_engine::{BackgroundBudget, BackgroundWork};
 use tokio::time::{Instant, Sleep, sleep};
 
 use super::IsOld;
 use crate::{
+    background::{is_backlog, yield_to_appends},
     catch_up::CatchUp,
+    clock::WallClock,
     codec,
     timer::tick_before,
     transport::{Lane, PeerTransport, Route, Session},
-    types::{LogId, TypeConfig},
+    types::{Entry, LogId, TypeConfig},
 };
 
 /// Maximum bytes in flight in one session. Above this limit, no further request is taken from Raft.
@@ -56,6 +60,8 @@ pub(super) struct LaneSelector {
     pub(super) route: Route,
     pub(super) is_old: IsOld,
     pub(super) catch_up: CatchUp,
+    pub(super) background: Arc<BackgroundBudget>,
+    pub(super) clock: Arc<dyn WallClock>,
     /// The peer has acknowledged all entries before this log index.
     pub(super) acknowledged: Arc<AtomicU64>,
 }
@@ -78,6 +84,18 @@ impl LaneSelector {
             }
             Err(_) => {}
         }
+    }
+
+    /// Waits until entries from the disk may be sent.
+    async fn throttle(&self, entries: &[Entry], bytes: u64) {
+        let is_old = |entry: &Entry| match &entry.payload {
+            EntryPayload::Normal(proposal) => is_backlog(&*self.clock, proposal.leader_time_ms),
+            _ => true,
+        };
+        if self.route.kind == GroupKind::Partition && entries.iter().all(is_old) {
+            yield_to_appends(&self.background, BackgroundWork::CatchUp, bytes).await;
+        }
+        self.catch_up.spend(bytes).await;
     }
 
     async fn open(&self, lane: Lane) -> Result<Session, Rpc> {
@@ -301,7 +319,7 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
             _ if self.lane != Lane::Bulk || self.in_memory > 0 => {}
             0 => {}
             1 if self.sent.is_none() => self.way.catch_up.owe(bytes as u64),
-            _ => self.way.catch_up.spend(bytes as u64).await,
+            _ => self.way.throttle(&request.entries, bytes as u64).await,
         }
         let previous = request.prev_log_id;
         let last = request.entries.last().map(|entry| entry.log_id).or(previous);

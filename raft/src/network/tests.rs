@@ -64,6 +64,8 @@ fn network(room: usize) -> (Network, mpsc::Receiver<Vec<Bytes>>, runtime::mpsc::
             route,
             is_old: Arc::new(|_| false),
             catch_up: CatchUp::new(0),
+            background: Arc::default(),
+            clock: Arc::new(crate::SystemClock),
             acknowledged: Arc::default(),
         }),
         arriving,
@@ -216,6 +218,8 @@ async fn old_entries_take_their_own_lane_once_all_before_is_answered() {
         route,
         is_old: Arc::new(|index| (3..10).contains(&index)),
         catch_up: CatchUp::new(0),
+        background: Arc::default(),
+        clock: Arc::new(crate::SystemClock),
         acknowledged: Arc::default(),
     });
     let input = stream::iter((1..=40).map(request)).chain(stream::pending());

@@ -187,6 +187,8 @@ pub struct PartitionReplica {
     pub(super) indexing: tokio::sync::Mutex<()>,
     pub(super) turns: Arc<Turns>,
     pub(super) archived: Archived,
+    /// The offset at which the last throttled consumer continues, and the time.
+    pub(super) replay_pause: Mutex<Option<(u64, std::time::Instant)>>,
 }
 
 impl PartitionReplica {
@@ -235,6 +237,7 @@ impl PartitionReplica {
             indexing,
             turns,
             archived: Archived::new(environment),
+            replay_pause: Mutex::default(),
         })
     }
 

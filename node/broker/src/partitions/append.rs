@@ -5,6 +5,7 @@ mod condition;
 use std::{pin::pin, sync::Arc, time::Duration};
 
 use quorate_cluster_config::{PartitionId, limits};
+use quorate_log_engine::BackgroundBudget;
 use quorate_metadata::{KafkaBatches, KeyedBatches};
 use quorate_node_cluster::{
     Member,
@@ -63,6 +64,7 @@ pub struct Checked {
     bytes: Claim,
     validation_memory: ClientBudget,
     arrived: Instant,
+    background: Arc<BackgroundBudget>,
     /// If set, the only term in which the batch may be appended.
     term: Option<u64>,
     transaction: Option<Box<Transaction>>,
@@ -78,6 +80,7 @@ pub struct Admitted {
     timeout: Duration,
     batch_bytes: u64,
     arrived: Instant,
+    background: Arc<BackgroundBudget>,
     /// Present if the topic has log-append times.
     append_time: Option<AppendTime>,
 }
@@ -196,6 +199,7 @@ pub fn check(
         bytes,
         validation_memory,
         arrived,
+        background: member.replicas.environment().engine.background().clone(),
         term: None,
         transaction,
     })
@@ -277,12 +281,13 @@ impl Checked {
             memory: self.validation_memory.clone(),
         });
         let (partition, arrived, timeout) = (self.partition, self.arrived, self.request.timeout.min(RESPONSE_WAIT_MAX));
+        let background = self.background.clone();
         let ticket = match turn {
             Ok(turn) => self.submit(kind, turn, time_ms, until).await?,
             // Options, clocks and builds change, so an earlier attempt may have passed the same checks.
             Err(rejection) => AppendTicket::Known(Ok(self.earlier_attempt(kind).await?.ok_or(rejection)?)),
         };
-        Ok(Admitted { partition, ticket, timeout, batch_bytes, arrived, append_time })
+        Ok(Admitted { partition, ticket, timeout, batch_bytes, arrived, background, append_time })
     }
 
     /// Finds the batch's transaction. Only its first batch in this partition has to ask the coordinator.
@@ -381,7 +386,9 @@ impl Admitted {
     pub async fn finish(self) -> Result<ProduceResponse, ApiError> {
         match timeout(self.timeout, self.ticket.finish()).await {
             Ok(Ok(appended)) => {
-                COUNTERS.count_append(self.batch_bytes, self.arrived.elapsed());
+                let now = Instant::now();
+                COUNTERS.count_append(self.batch_bytes, now - self.arrived);
+                self.background.note_append(self.batch_bytes, now - self.arrived, now.into_std());
                 Ok(ProduceResponse {
                     base_offset: appended.base_offset,
                     leader_epoch: appended.leader_epoch,

@@ -33,8 +33,8 @@ const CLAIM_WAIT_MIN: Duration = Duration::from_secs(1);
 /// Batches below this size are copied into one buffer, which is cheaper than a separate part of the response.
 const JOINED_BELOW: usize = 16 << 10;
 
-/// The download of records from the archive.
-pub type Download = Shared<BoxFuture<'static, Result<(), ApiError>>>;
+/// See [`PartitionReader::delay`].
+pub type Delay = Shared<BoxFuture<'static, Result<(), ApiError>>>;
 
 /// A reader of one partition, from a fixed offset.
 ///
@@ -202,12 +202,21 @@ impl PartitionReader {
         Ok(())
     }
 
-    /// Returns the download that a read would wait for, if the records are only in the archive. A fetch waits for it before
-    /// it claims memory. It is ready at once if the records are cached, and dropping it loses no progress.
+    /// Returns what a fetch must wait for before it claims memory: the throttling of old records, and their download if they are only
+    /// in the archive. It is ready at once if they are cached, and dropping it loses no progress.
     #[must_use]
-    pub fn download(&self) -> Option<Download> {
-        let (download, id, offset) = (self.replica.download(self.offset)?, self.id, self.offset);
-        Some(download.map(move |result| result.map_err(|error| unreadable(id, offset, &error))).boxed().shared())
+    pub fn delay(&self) -> Option<Delay> {
+        let (id, offset) = (self.id, self.offset);
+        let (pause, download) = (self.replica.replay_pause(offset), self.replica.download(offset));
+        let is_needed = pause.is_some() || download.is_some();
+        let wait = async move {
+            if let Some(due) = pause {
+                tokio::time::sleep_until(due.into()).await;
+            }
+            let Some(download) = download else { return Ok(()) };
+            download.await.map_err(|error| unreadable(id, offset, &error))
+        };
+        is_needed.then(|| wait.boxed().shared())
     }
 
     /// Reads visible batches of at most `bytes_max` bytes. The first batch is returned regardless of its size.
@@ -230,6 +239,7 @@ impl PartitionReader {
             compacted.iter_mut().for_each(|range| range.end = end);
         }
         let last_end = frames.last().map_or(offset, |last| last.next_offset);
+        self.replica.count_replay(&frames, compacted.map_or(last_end, |range| range.end));
         let (mut reported, mut filled) = (None, None);
         match (compacted, self.gaps) {
             (None, _) => {}

@@ -17,7 +17,7 @@ use quorate_kafka_protocol::{
 use quorate_metadata::MetadataState;
 use quorate_node_broker::partitions::{
     racks::{LocalFollower, RackView},
-    read::{Batches, Download, PartitionReader},
+    read::{Batches, Delay, PartitionReader},
     read_many::{ReadTotals, Readable, fill},
 };
 use quorate_node_cluster::{Member, budget::ClientBudget};
@@ -62,8 +62,8 @@ struct PartitionFetch {
     /// The end of the visible records at the last refresh: the high watermark, or the last stable offset.
     visible_end: u64,
     records: Vec<Bytes>,
-    /// Set while its records are on their way from the archive. The other partitions do not wait for that.
-    download: Option<Download>,
+    /// Set while its records are throttled, or on their way from the archive. The other partitions do not wait for that.
+    delay: Option<Delay>,
     /// Set if a follower serves the partition.
     follower: Option<LocalFollower>,
     /// The follower to which the leader sends the client instead of serving it.
@@ -192,8 +192,8 @@ async fn wait(found: ReadTotals, changed: impl Future<Output = ()>, until: Insta
 /// Returns once any of the partitions has changed.
 async fn changed(budget: &ClientBudget, fetches: &[PartitionFetch]) {
     let Some(_claim) = budget.try_claim(fetches.len()) else { return sleep(FALLBACK_POLL_INTERVAL).await };
-    let change = |partition: &PartitionFetch| match partition.download.clone() {
-        Some(download) => Some(Either::Left(download.map(drop))),
+    let change = |partition: &PartitionFetch| match partition.delay.clone() {
+        Some(delay) => Some(Either::Left(delay.map(drop))),
         None => Some(Either::Right(partition.reader.as_ref().ok()?.changed(partition.visible_end))),
     };
     let mut changes: FuturesUnordered<_> = fetches.iter().filter_map(change).collect();
@@ -229,7 +229,7 @@ impl PartitionFetch {
             bytes_max: usize::try_from(requested.partition_max_bytes).unwrap_or(0).clamp(1, limits::FETCH_BYTES_MAX),
             reader: reader().map(|reader: PartitionReader| reader.with_isolation(isolation)),
             visible_end: 0,
-            download: None,
+            delay: None,
             records: Vec::new(),
             follower,
             preferred: rack.and_then(|rack| rack.preferred_follower(id.ok()?, offset.ok()?)),
@@ -237,7 +237,7 @@ impl PartitionFetch {
     }
 
     fn has_records(&self) -> bool {
-        self.reader.is_ok() && self.preferred.is_none() && self.download.is_none() && self.offset < self.visible_end
+        self.reader.is_ok() && self.preferred.is_none() && self.delay.is_none() && self.offset < self.visible_end
     }
 
     /// Refreshes the visible end after confirming that this node may serve the partition.
@@ -259,10 +259,10 @@ impl PartitionFetch {
             if is_in_range { Ok(reader.visible_end()) } else { Err(KafkaError::from(ErrorCode::OFFSET_OUT_OF_RANGE)) }
         };
         let refreshed = refreshed.await.and_then(|visible_end| {
-            self.download = self.download.take().or_else(|| reader.download()).filter(|_| self.preferred.is_none());
-            if let Some(downloaded) = self.download.clone().and_then(FutureExt::now_or_never) {
-                self.download = None;
-                reader.check().and(downloaded)?;
+            self.delay = self.delay.take().or_else(|| reader.delay()).filter(|_| self.preferred.is_none());
+            if let Some(ended) = self.delay.clone().and_then(FutureExt::now_or_never) {
+                self.delay = None;
+                reader.check().and(ended)?;
             }
             Ok(visible_end)
         });

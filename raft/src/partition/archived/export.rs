@@ -4,10 +4,11 @@ use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
 use quorate_archive::{Chain, Change, Position};
-use quorate_log_engine::{Frame, FrameKind, ReadStart};
+use quorate_log_engine::{BackgroundWork, Frame, FrameKind, ReadStart};
 use quorate_partition_state::{Outcome, entries::encode};
 
 use crate::{
+    background::yield_to_appends,
     cold_reads::FetchError,
     partition::{AppendError, PartitionReplica, compaction::share},
     replica::ProposeError,
@@ -120,10 +121,13 @@ impl PartitionReplica {
     pub async fn export(&self, start: Position, end_index: u64, bytes_max: usize) -> Result<Vec<Frame>, FetchError> {
         let (mut entries, mut next, mut size) = (Vec::new(), start, 0);
         while next.index < end_index && size < bytes_max {
-            let frames = self.frames(ReadStart::Index(next.index), end_index, READ_BYTES.min(bytes_max - size)).await?;
+            let step = self.background().step(READ_BYTES.min(bytes_max - size));
+            let frames = self.frames(ReadStart::Index(next.index), end_index, step).await?;
             frames.first().filter(|first| first.index == next.index).ok_or(FetchError::Missing(next.offset))?;
-            (next, size) = (next.after(&frames), size + frames.iter().map(Frame::wire_size).sum::<usize>());
+            let bytes: usize = frames.iter().map(Frame::wire_size).sum();
+            (next, size) = (next.after(&frames), size + bytes);
             entries.extend(frames);
+            yield_to_appends(self.background(), BackgroundWork::Upload, bytes as u64).await;
             tokio::task::consume_budget().await;
         }
         Ok(entries)

@@ -2,10 +2,11 @@
 
 use std::ops::Range;
 
+use quorate_log_engine::BackgroundWork;
 use quorate_partition_state::compaction::Run;
 
 use super::pass::Pass;
-use crate::{cold_reads::FetchError, partition::read::StoredBatch};
+use crate::{background::yield_to_appends, cold_reads::FetchError, partition::read::StoredBatch};
 
 /// The bytes per read.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -30,7 +31,8 @@ impl<'a> Scan<'a> {
 
     /// Returns the next batches, or `None` at the end.
     pub(super) async fn next(&mut self, pass: &Pass<'_>) -> Result<Option<Vec<StoredBatch>>, FetchError> {
-        let (replica, bytes_max) = (pass.replica, pass.limits.pace.step(CHUNK_BYTES).min(pass.run_bytes));
+        let (replica, budget) = (pass.replica, pass.replica.background());
+        let bytes_max = pass.limits.pace.step(budget.step(CHUNK_BYTES)).min(pass.run_bytes);
         let mut attempts = replica.attempts();
         let (mut batches, end) = loop {
             let start = attempts.committed.log_start_offset;
@@ -57,6 +59,7 @@ impl<'a> Scan<'a> {
         self.offsets.start = batches.last().map_or(skipped_to, StoredBatch::next_offset);
         let bytes = batches.iter().map(|batch| batch.size() as u64).sum();
         replica.cleaner.lock().count_read(bytes);
+        yield_to_appends(budget, BackgroundWork::Compaction, bytes).await;
         pass.limits.pace.spend(bytes).await;
         Ok(Some(batches))
     }

@@ -6,6 +6,7 @@
 mod fetch;
 mod keys;
 mod lookups;
+mod replay;
 mod run_lookups;
 mod survivors;
 mod tiered;

@@ -29,8 +29,16 @@ impl Checked {
             return Err(ApiError::new(ErrorCode::InvalidRequest, message).into());
         };
         let (id, arrived, timeout) = (self.partition, self.arrived, self.request.timeout.min(RESPONSE_WAIT_MAX));
-        let admitted =
-            |ticket, batch_bytes| Admitted { partition: id, ticket, timeout, batch_bytes, arrived, append_time: None };
+        let background = self.background.clone();
+        let admitted = |ticket, batch_bytes| Admitted {
+            partition: id,
+            ticket,
+            timeout,
+            batch_bytes,
+            arrived,
+            background: background.clone(),
+            append_time: None,
+        };
         let validated = async {
             let partitions = require_index(member, id).await?;
             self.rules.indexed_partitions = Some(partitions);
