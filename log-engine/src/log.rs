@@ -365,7 +365,7 @@ impl Log {
 
     /// Calls `done` once all writes queued so far are done.
     pub fn barrier(&self, done: impl FnOnce() + Send + 'static) {
-        self.writer.push(Job::Barrier { log: self.shared.clone(), done: Box::new(done) });
+        self.writer.push(Job::Barrier { log: self.shared.id, done: Box::new(done) });
     }
 
     fn mark(state: &State) -> Mark {

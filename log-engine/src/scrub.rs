@@ -201,6 +201,8 @@ fn damages(log: &Shared, stretch: &Stretch, end_index: u64, pace: &mut dyn FnMut
         Err(error) if is_damage(&error) => return Some(vec![hole(extent.base_index..end_index, &error)]),
         Err(_) => return Some(Vec::new()),
     };
+    // The page cache would hide damage on the disk.
+    handle.will_not_need(0..extent.end);
     let mut holes = Vec::new();
     let mut walk = Walk::new((&*handle, &file.path), extent, None, u64::MAX, log.payload_bytes_max, CHUNK);
     let mut read = 0;

@@ -2,6 +2,7 @@
 
 use std::{
     io,
+    ops::Range,
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -132,9 +133,7 @@ impl SegmentFile {
         drop(synced);
         // Get the handle only once: the writer thread may seal the segment concurrently, which is not a failure.
         let Some(handle) = self.writing.lock().clone().filter(|_| !settled) else { return Ok(()) };
-        self.sync_through(&handle)?;
-        self.evict_synced(&*handle);
-        Ok(())
+        self.sync_through(&handle)
     }
 
     /// Returns true if a sync has failed while the segment is active. Only a replay of the journal can settle it.
@@ -161,13 +160,20 @@ impl SegmentFile {
         self.written_to.load(Relaxed)
     }
 
-    /// Evicts synced bytes from the page cache, if there are enough to justify a system call.
-    pub(crate) fn evict_synced(&self, handle: &dyn VfsFile) {
-        let (from, to) = (self.evicted_to.load(Relaxed), self.synced_to.load(Acquire) / PAGE * PAGE);
-        // The writer thread and a background sync may race here. Only one of them evicts.
-        if to >= from + EVICTION_BYTES_MIN && self.evicted_to.compare_exchange(from, to, Relaxed, Relaxed).is_ok() {
-            handle.will_not_need(from..to);
-        }
+    pub(crate) fn end(&self) -> u64 {
+        self.end.load(Acquire)
+    }
+
+    pub(crate) fn synced_to(&self) -> u64 {
+        self.synced_to.load(Acquire)
+    }
+
+    /// Returns the synced bytes that no earlier call has returned, if there are enough to justify a system call.
+    pub(crate) fn take_evictable(&self) -> Option<Range<u64>> {
+        let (from, to) = (self.evicted_to.load(Relaxed), self.synced_to() / PAGE * PAGE);
+        // Two syncs may race here. Only one of them evicts.
+        let is_due = to >= from + EVICTION_BYTES_MIN;
+        (is_due && self.evicted_to.compare_exchange(from, to, Relaxed, Relaxed).is_ok()).then_some(from..to)
     }
 
     /// Records a write of frames up to `end`, and of zeros up to `written_to`.

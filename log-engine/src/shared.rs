@@ -139,7 +139,7 @@ impl Shared {
         failure.clone()
     }
 
-    /// Called by a writer thread when everything of `generation` up to this position is on stable storage.
+    /// Called when everything of `generation` up to this position is on stable storage.
     pub(crate) fn synced(&self, generation: u64, through: Option<u64>, segment: u64, position: u64) {
         let mut state = self.lock();
         if state.generation == generation {
@@ -147,6 +147,18 @@ impl Shared {
             let evictable = state.durable.through;
             state.tail.shrink(evictable);
             state.check();
+        }
+    }
+
+    /// Drops the synced bytes of a follower from the page cache, because writing to memory that was just freed is far cheaper than
+    /// to memory that the kernel has to find first. A leader keeps them for its consumers, uploads and lagging followers.
+    pub(crate) fn evict_synced(&self, file: &SegmentFile) {
+        let Some((bytes, handle)) = file.take_evictable().zip(file.writing()) else { return };
+        let state = self.lock();
+        let leads = state.vote.is_some_and(|vote| vote.voted_for == state.replica);
+        drop(state);
+        if !leads {
+            handle.will_not_need(bytes);
         }
     }
 

@@ -19,10 +19,13 @@ use crate::{error::NodeError, seams::Seams, store_format};
 /// Returns the journal options for a data directory. `metadata` is the record of the node's metadata replica, whose log
 /// exists on every node.
 pub(crate) fn options(seams: &Seams, data_dir: &DataDir, metadata: &ReplicaRecord) -> JournalOptions {
+    let defaults = JournalOptions::new(seams.vfs.clone(), data_dir.journal(), false);
     JournalOptions {
         landmark: Some(log_directory(&data_dir.replicas(), metadata.log)),
         region_bytes: seams.journal_region_bytes,
-        ..JournalOptions::new(seams.vfs.clone(), data_dir.journal(), false)
+        // With the small regions of tests, small batches take all write paths.
+        small_write_bytes: defaults.small_write_bytes.min(seams.journal_region_bytes / 64),
+        ..defaults
     }
 }
 

@@ -18,10 +18,12 @@ use std::{
 use parking_lot::{Mutex, MutexGuard};
 
 use super::{JournalOptions, contents::Contents};
-use crate::{Shortage, segment_file::SegmentFile, shared::Shared};
+use crate::{Shortage, segment_file::SegmentFile, shared::Shared, write::Pool};
 
 /// The longest time from one background sync to the next, while there are more.
 const STEP_MAX: Duration = Duration::from_millis(5);
+/// The number of concurrent syncs, so that a slow disk keeps the pace.
+const SYNCS_MAX: usize = 8;
 
 /// The status of a journal, shared between its threads and the engine's statistics.
 #[derive(Debug)]
@@ -75,10 +77,12 @@ impl JournalStatus {
 }
 
 /// A segment that has bytes in the journal.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct DirtySegment {
     pub(super) log: Arc<Shared>,
     pub(super) file: Arc<SegmentFile>,
+    /// The position before which these bytes end. A sync for earlier rounds may cover them.
+    pub(super) end: u64,
 }
 
 impl DirtySegment {
@@ -90,7 +94,7 @@ impl DirtySegment {
         }
         // Many logs are closed to be removed, and then a sync would be wasted.
         let is_gone = || self.is_gone(options);
-        self.log.is_closed() && is_gone() || self.settle() || is_gone()
+        self.file.synced_to() >= self.end || self.log.is_closed() && is_gone() || self.settle() || is_gone()
     }
 
     /// Syncs the segment if it was not synced since. If that fails, poisons the log and returns false.
@@ -102,6 +106,7 @@ impl DirtySegment {
             let reason = format!("{}: {error}", self.file.path.display());
             self.log.poison(&reason, Shortage::of(error) == Some(Shortage::Room));
         }
+        self.log.evict_synced(&self.file);
         settled.is_ok()
     }
 
@@ -127,20 +132,28 @@ impl PendingRounds {
     /// Syncs the segments at an even pace, because a thousand consecutive syncs would delay concurrent appends. Stops
     /// pacing as soon as other work arrives, and returns that work.
     fn settle_evenly(
-        &mut self,
+        &self,
         work: &Receiver<Work>,
-        options: &JournalOptions,
+        pool: &Arc<Pool>,
+        options: &Arc<JournalOptions>,
     ) -> Option<Result<Work, RecvTimeoutError>> {
         let step = (self.within / u32::try_from(self.touched.len()).unwrap_or(u32::MAX).max(1)).min(STEP_MAX);
         let (mut due, mut came) = (Instant::now(), None);
-        self.touched.retain(|touched| {
+        let (running, finished) = channel::<()>();
+        for touched in self.touched.iter().filter(|touched| touched.file.synced_to() < touched.end) {
             if came.is_none() {
                 let waited = work.recv_timeout(due.saturating_duration_since(Instant::now()));
                 came = Some(waited).filter(|waited| !matches!(waited, Err(RecvTimeoutError::Timeout)));
                 due += step;
             }
-            !touched.is_settled(options)
-        });
+            let (touched, options, running) = (touched.clone(), options.clone(), running.clone());
+            pool.spawn(move || {
+                touched.is_settled(&options);
+                drop((touched, running));
+            });
+        }
+        drop(running);
+        finished.recv().ok();
         came
     }
 }
@@ -173,7 +186,7 @@ impl BackgroundSync {
             contents: Mutex::default(),
         };
         let status = Arc::new(status);
-        let (shared, options) = (status.clone(), options.clone());
+        let (shared, options) = (status.clone(), Arc::new(options.clone()));
         let thread =
             std::thread::Builder::new().name("log-settler".into()).spawn(move || run(&receiver, &shared, &options))?;
         Ok(Self { work, status, thread })
@@ -204,11 +217,11 @@ impl BackgroundSync {
     }
 }
 
-fn run(work: &Receiver<Work>, status: &JournalStatus, options: &JournalOptions) {
+fn run(work: &Receiver<Work>, status: &JournalStatus, options: &Arc<JournalOptions>) {
     // If a segment cannot be synced, the next startup needs its rounds and all later ones. Until then, the rounds keep
     // its log in memory, so that it cannot be reopened without the lost bytes.
     let (mut unsettled, mut closed) = (VecDeque::<PendingRounds>::new(), Vec::new());
-    let mut came = None;
+    let (mut came, pool) = (None, Pool::new("log-settler", SYNCS_MAX));
     loop {
         let next = came.take().unwrap_or_else(|| match unsettled.is_empty() && closed.is_empty() {
             true => work.recv().map_err(Into::into),
@@ -218,7 +231,7 @@ fn run(work: &Receiver<Work>, status: &JournalStatus, options: &JournalOptions) 
             Ok(Work::Closed(touched)) => closed.extend(touched),
             Ok(Work::Rounds(mut rounds)) => {
                 rounds.touched.append(&mut closed);
-                came = rounds.settle_evenly(work, options);
+                came = rounds.settle_evenly(work, &pool, options);
                 unsettled.push_back(rounds);
             }
             Err(RecvTimeoutError::Timeout) => {}

@@ -16,11 +16,13 @@ mod recent_logs;
 mod recover;
 mod replay;
 mod rounds;
+mod sizes;
 mod unreplayed;
 
 pub(crate) use background_sync::JournalStatus;
 pub use recover::{JournalRecovery, recover_journal};
 pub(crate) use rounds::{Journal, Piece};
+pub(crate) use sizes::WriteSizes;
 pub(crate) use unreplayed::discard_obsolete;
 
 use std::{
@@ -68,6 +70,8 @@ pub struct JournalOptions {
     pub regions: usize,
     /// Bytes of a region, a multiple of 4,096.
     pub region_bytes: u64,
+    /// Smaller writes always use the journal. Those of up to eight times this size use it if the disk syncs slowly.
+    pub small_write_bytes: u64,
     /// The minimum time between the starts of two rounds, so that each round serves more logs. It does not apply while
     /// only one or two logs are writing.
     pub round_interval: Duration,
@@ -91,6 +95,7 @@ impl JournalOptions {
             landmark: None,
             regions: 4,
             region_bytes: 16 << 20,
+            small_write_bytes: WriteSizes::default().small_below,
             round_interval: Duration::from_millis(1),
             settle_interval: Duration::from_secs(60),
             recheck_interval: Duration::from_secs(10),

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use quorate_record::crc32c;
 
 use super::{
-    JournalOptions, at,
+    JournalOptions, WriteSizes, at,
     background_sync::{BackgroundSync, DirtySegment, JournalStatus, PendingRounds},
     format::{PAGE, PIECE_HEAD_SIZE, PieceHead, ROUND_HEAD_SIZE, RoundHead, encode_file_head},
     recent_logs::RecentLogs,
@@ -49,6 +49,7 @@ pub(crate) struct Journal {
     file: Arc<dyn VfsFile>,
     salt: u64,
     region_bytes: u64,
+    sizes: WriteSizes,
     /// For each region, the number of the last round in it; 0 if there is none.
     regions: Vec<u64>,
     /// The region that is being filled, and how many have been begun so far.
@@ -101,6 +102,7 @@ impl Journal {
             file,
             salt,
             region_bytes: options.region_bytes.next_multiple_of(PAGE).max(2 * PAGE),
+            sizes: WriteSizes { small_below: options.small_write_bytes },
             regions: vec![0; regions],
             region: 0,
             turn: 1,
@@ -124,6 +126,10 @@ impl Journal {
 
     pub(crate) fn status(&self) -> &Arc<JournalStatus> {
         self.background_sync.status()
+    }
+
+    pub(crate) fn sizes(&self) -> WriteSizes {
+        self.sizes
     }
 
     /// Returns true if this log's writes may use the journal.
@@ -181,7 +187,7 @@ impl Journal {
                 // A segment that has left the chain may have any entry.
                 let first_index = log.lock().base_index_of(file.number).unwrap_or(0);
                 self.status().contents().add(&log.directory, first_index);
-                self.touched.push(DirtySegment { log: Arc::clone(log), file: Arc::clone(file) });
+                self.touched.push(DirtySegment { log: Arc::clone(log), file: Arc::clone(file), end: u64::MAX });
             }
         }
         self.recent_logs.note(pieces.iter().map(|piece| Arc::as_ptr(piece.log).addr()));
@@ -233,6 +239,7 @@ impl Journal {
         // The next region will probably take as long to fill as this one.
         let filled_in = std::mem::replace(&mut self.handed_at, Instant::now()).elapsed();
         let within = (filled_in * 3 / 4).min(self.settle_interval / 4);
+        self.touched.iter_mut().for_each(|touched| touched.end = touched.file.end());
         self.background_sync.settle(PendingRounds {
             touched: std::mem::take(&mut self.touched),
             last: self.handed,

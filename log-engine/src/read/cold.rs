@@ -1,8 +1,4 @@
 //! Cold reads: reads entries from disk. They block, so the caller runs them on separate threads.
-//!
-//! After each read, its bytes are evicted from the page cache. Consumers of old records rarely read the same ones, and
-//! their reads would fill the machine's memory. Reading into recently freed memory is also much cheaper than reading
-//! into memory that the kernel must first reclaim.
 
 use std::sync::Arc;
 
@@ -18,8 +14,6 @@ use crate::{
 const CHUNK_MIN: u64 = 64 << 10;
 /// The maximum number of bytes per read.
 const CHUNK_MAX: u64 = 1 << 20;
-/// The last bytes read are kept in the page cache: the next read starts at an index point before the end of this one.
-const KEPT_BEHIND: u64 = 2 << 20;
 
 /// A part of a segment to read.
 #[derive(Clone, Debug)]
@@ -85,9 +79,8 @@ impl ColdRead {
         let max = self.log.payload_bytes_max;
         let mut walk =
             Walk::new((&*handle, &file.path), extent, point, self.end_index, max, chunk).needed_from(self.log_start);
-        let (began, taken) = (walk.position, frames.len());
+        let taken = frames.len();
         let more = self.take_wanted(&mut walk, frames, bytes);
-        handle.will_not_need(began.saturating_sub(KEPT_BEHIND)..walk.position.saturating_sub(KEPT_BEHIND));
         // Copy small payloads, or they would keep the whole read buffers in memory.
         let taken = &mut frames[taken..];
         if walk.bytes_read > 2 * taken.iter().map(|frame| frame.payload.len()).sum::<usize>() {

@@ -160,7 +160,6 @@ impl TimeLookup {
             }
         };
         *left = left.saturating_sub(walk.position - began);
-        handle.will_not_need(began..walk.position);
         covered
     }
 

@@ -46,6 +46,7 @@ pub(crate) struct Counters {
     journal_misses: AtomicU64,
     sync_times: [AtomicU64; SYNC_TIME_BOUNDS_US.len() + 1],
     sync_time_us: AtomicU64,
+    sync_latency_us: AtomicU64,
     /// Logs that are currently waiting for a file descriptor.
     pub(super) waiting: AtomicU64,
 }
@@ -82,6 +83,13 @@ impl Counters {
         let range = SYNC_TIME_BOUNDS_US.iter().take_while(|bound| us > **bound).count();
         self.sync_times[range].fetch_add(1, Relaxed);
         self.sync_time_us.fetch_add(us, Relaxed);
+        let latency = self.sync_latency_us.load(Relaxed);
+        self.sync_latency_us.store(us.min(latency + latency / 16 + 1), Relaxed);
+    }
+
+    /// The time of the fastest recent syncs. It falls at once and rises slowly, so it reflects the disk rather than the load.
+    pub(super) fn sync_latency(&self) -> Duration {
+        Duration::from_micros(self.sync_latency_us.load(Relaxed))
     }
 
     pub(super) fn count_journal_misses(&self, writes: usize) {

@@ -4,9 +4,6 @@
 //! same system call. Later writes go to blocks that exist, so their `fdatasync` commits data only and no metadata.
 //! `fallocate` does not help: it leaves unwritten extents, which each sync has to convert. Zeroing whole files ahead
 //! would write everything twice. Journaled writes are not followed by zeros.
-//!
-//! Synced bytes are dropped from the page cache. Readers of recent entries find them in the tail cache. And writing to
-//! memory that was just freed is far cheaper than to memory that the system has to find and clear first.
 
 use std::{
     io::{self, IoSlice},
@@ -20,21 +17,12 @@ use super::{
     counters::Counters,
     job::{Completion, Mark, WriteJob},
 };
-use crate::{
-    LogFailure, Shortage, VfsFile,
-    journal::{Journal, Piece},
-    segment_file::SegmentFile,
-    shared::Shared,
-};
+use crate::{LogFailure, Shortage, VfsFile, journal::Piece, segment_file::SegmentFile, shared::Shared};
 
 /// The step by which files grow, if their writes are small.
 pub(crate) const GROWTH_STEP: u64 = 512 << 10;
 /// Only writes smaller than this are followed by zeros. Larger ones gain nothing from them.
 const SMALL_WRITE_BELOW: u64 = 128 << 10;
-
-/// Writes of at least this size to one log bypass the journal, because writing them twice would cost more than a sync.
-/// A threshold of 64 KiB triples the p99 latency at 50 MB/s in batches of 60 KiB.
-const LARGE_WRITE_FROM: u64 = 16 << 10;
 
 static ZEROS: [u8; GROWTH_STEP as usize] = [0; GROWTH_STEP as usize];
 
@@ -47,7 +35,7 @@ pub(crate) fn zeros_to_step(end: u64, limit: u64) -> &'static [u8] {
 /// Adjacent bytes of one log, written and synced together.
 pub(super) struct Dirty {
     pub(super) log: Arc<Shared>,
-    file: Arc<SegmentFile>,
+    pub(super) file: Arc<SegmentFile>,
     position: u64,
     end: u64,
     parts: Vec<Bytes>,
@@ -85,7 +73,7 @@ impl Dirty {
     }
 
     /// Writes the bytes to the segment's file or its buffer. `is_journaled` is true if the journal makes them durable.
-    fn write(&self, is_journaled: bool, counters: &Counters) -> Result<(), LogFailure> {
+    pub(super) fn write(&self, is_journaled: bool, counters: &Counters) -> Result<(), LogFailure> {
         guarded(&self.log, &self.file, || {
             let file = self.file.writable()?;
             counters.count_bytes(self.end - self.position);
@@ -109,65 +97,31 @@ impl Dirty {
         })
     }
 
-    fn sync(&self, counters: &Counters) -> Result<(), LogFailure> {
+    pub(super) fn sync(&self, counters: &Counters) -> Result<(), LogFailure> {
         guarded(&self.log, &self.file, || {
             counters.count_sync();
             let began = Instant::now();
             self.file.sync()?;
             counters.count_sync_time(began.elapsed());
-            self.file.writing().iter().for_each(|handle| self.file.evict_synced(&**handle));
             Ok(())
         })
     }
 
-    /// Returns true if the write should go through this journal once its segment has accepted it.
-    fn suits(&self, journal: &Journal) -> bool {
-        (1..LARGE_WRITE_FROM).contains(&(self.end - self.position)) && journal.serves(&self.log)
+    pub(super) fn bytes(&self) -> u64 {
+        self.end - self.position
     }
 
-    fn piece(&self) -> Piece<'_> {
+    pub(super) fn piece(&self) -> Piece<'_> {
         let Self { log, file, position, end, parts, .. } = self;
         Piece { log, file, position: *position, bytes: end - position, parts }
     }
 
     /// Reports the result of the write.
-    fn finish(self, result: &Result<(), LogFailure>) {
+    pub(super) fn finish(self, result: &Result<(), LogFailure>) {
         if result.is_ok() {
             self.log.synced(self.mark.generation, self.mark.through, self.file.number, self.end);
         }
         self.done.into_iter().for_each(|done| done(result.clone()));
-    }
-}
-
-/// Writes all files. Then makes the writes durable and calls the completions: small writes with one sync of the
-/// journal, if there is one, and the others with one sync for each file. The device is busy with those files during the
-/// first sync.
-pub(super) fn commit(dirty: Vec<Dirty>, journal: Option<&mut Journal>, counters: &Counters) {
-    let (mut small, mut others, mut missed) = (Vec::new(), Vec::new(), 0);
-    let has_failed = journal.as_ref().is_some_and(|journal| journal.has_failed());
-    for run in dirty {
-        let suits = journal.as_ref().is_some_and(|journal| run.suits(journal));
-        let is_journaled = suits && !has_failed;
-        missed += usize::from(suits && has_failed);
-        match run.write(is_journaled, counters) {
-            Ok(()) if is_journaled => small.push(run),
-            result => others.push((run, result)),
-        }
-    }
-    if let Some(journal) = journal {
-        while !small.is_empty() {
-            let pieces: Vec<_> = small.iter().map(Dirty::piece).collect();
-            let count = journal.write(&pieces, counters);
-            if count == 0 {
-                break;
-            }
-            small.drain(..count).for_each(|run| run.finish(&Ok(())));
-        }
-        counters.count_journal_misses(missed + small.len());
-    }
-    for (run, result) in others.into_iter().chain(small.into_iter().map(|run| (run, Ok(())))) {
-        let result = result.and_then(|()| run.sync(counters));
-        run.finish(&result);
     }
 }
 

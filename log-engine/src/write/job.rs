@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::roll::Roll;
 use crate::{LogFailure, segment_file::SegmentFile, shared::Shared};
 
-/// Called once, by a writer thread, when the bytes are on stable storage or when that has failed. Must not block.
+/// Called once, by a thread of the engine, when the bytes are on stable storage or when that has failed. Must not block.
 pub type Completion = Box<dyn FnOnce(Result<(), LogFailure>) + Send>;
 
 pub(crate) enum Job {
@@ -16,27 +16,19 @@ pub(crate) enum Job {
     /// Start a new segment.
     Roll(Box<Roll>),
     /// Completes when all earlier jobs of this log are done.
-    Barrier { log: Arc<Shared>, done: Box<dyn FnOnce() + Send> },
+    Barrier { log: u64, done: Box<dyn FnOnce() + Send> },
     /// Sync the writes of a closed log that are durable only in the journal.
     Close(Arc<Shared>),
+    /// The sync or the roll for which this log was waiting has ended.
+    Resume(u64),
+    /// A roll must be repeated, because the process has reached its open file limit.
+    Stalled(Box<Roll>),
     /// Replace the journal file of this thread with an empty one.
     ReplaceJournal,
     /// Close the journal of this thread. The callback receives true if all segments were synced.
     EndJournal(Box<dyn FnOnce(bool) + Send>),
     /// Stop the thread.
     Stop,
-}
-
-impl Job {
-    /// The log it belongs to.
-    pub(super) fn log(&self) -> Option<&Arc<Shared>> {
-        match self {
-            Self::Write(write) => Some(&write.log),
-            Self::Roll(roll) => Some(&roll.log),
-            Self::Barrier { log, .. } | Self::Close(log) => Some(log),
-            Self::ReplaceJournal | Self::EndJournal(_) | Self::Stop => None,
-        }
-    }
 }
 
 pub(crate) struct WriteJob {

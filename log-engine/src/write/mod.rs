@@ -1,13 +1,16 @@
-//! The write path of open logs: the writer threads append, and the maintenance thread does all other writing.
+//! The write path of open logs: the writer threads append, pools sync and roll segments, and the maintenance thread does the rest.
 
 mod active_file;
 mod counters;
 mod dirty;
 mod job;
 mod maintenance;
+mod pool;
 mod publish;
+mod queue;
 mod roll;
-mod stalled;
+mod round;
+mod syncs;
 mod writers;
 
 pub(crate) use active_file::ActiveFile;
@@ -17,6 +20,7 @@ pub(crate) use dirty::zeros_to_step;
 pub use job::Completion;
 pub(crate) use job::{Job, Mark, WriteJob};
 pub(crate) use maintenance::{Maintenance, MaintenanceJob, MaintenanceQueue};
+pub(crate) use pool::Pool;
 pub(crate) use publish::{
     checkpoint_state, publish, read_small_file, remove_if_present, replace_file, replace_file_by, unfinished,
 };

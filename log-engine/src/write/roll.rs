@@ -90,6 +90,7 @@ impl Roll {
         if result.is_err() {
             return;
         }
+        finished.iter().for_each(|file| log.evict_synced(file));
         finished.iter().chain(&dropped).for_each(|file| file.finish());
         log.synced(mark.generation, mark.through, file.number, header.len() as u64);
         if !dropped.is_empty() {

@@ -1,15 +1,6 @@
-//! Group commit: a small, fixed set of threads writes and syncs the logs of a node.
-//!
-//! A thread drains its queue and combines the writes of each log into one vectored write. It issues one `fdatasync` for
-//! each file written, then calls the completions. Writes that queue up during one sync share the next; without a
-//! journal, the thread adds no delay to collect more. All jobs of a log, both votes and appends, go through one queue
-//! and keep their order.
-//!
-//! With a journal ([`crate::journal`]), one `fdatasync` serves all small writes of a round. Rounds start at least
-//! `round_interval` apart, unless only one or two logs are writing.
+//! The writer threads of a node. All jobs of a log, both votes and appends, go through the queue of one of them.
 
 use std::{
-    collections::BTreeMap,
     io,
     path::{Path, PathBuf},
     sync::{
@@ -17,56 +8,19 @@ use std::{
         atomic::{AtomicUsize, Ordering::Relaxed},
         mpsc::channel,
     },
-    time::{Duration, Instant},
 };
-
-use parking_lot::{Condvar, Mutex};
 
 use super::{
     counters::{Counters, WriterStats},
-    dirty::{Dirty, commit},
     job::Job,
-    stalled::StalledLogs,
+    queue::Queue,
+    round::Writer,
+    syncs::Syncs,
 };
 use crate::{
     journal::{Journal, JournalStatus},
     shared::Shared,
 };
-
-#[derive(Default)]
-struct Queue {
-    jobs: Mutex<Vec<Job>>,
-    wake: Condvar,
-}
-
-impl Queue {
-    fn push(&self, job: Job) {
-        let mut jobs = self.jobs.lock();
-        jobs.push(job);
-        drop(jobs);
-        self.wake.notify_one();
-    }
-
-    /// Waits for jobs and takes them all, but not before `begin`. With `pause`, returns after that time even without
-    /// jobs.
-    fn drain(&self, pause: Option<Duration>, begin: Option<Instant>) -> Vec<Job> {
-        if let Some(early) = begin.and_then(|begin| begin.checked_duration_since(Instant::now())) {
-            // Before the wait, so that the jobs that arrive meanwhile do not wake this thread.
-            std::thread::sleep(early);
-        }
-        let mut jobs = self.jobs.lock();
-        while jobs.is_empty() {
-            match pause {
-                None => self.wake.wait(&mut jobs),
-                Some(pause) => {
-                    self.wake.wait_for(&mut jobs, pause);
-                    break;
-                }
-            }
-        }
-        std::mem::take(&mut *jobs)
-    }
-}
 
 /// The writer threads of a node. Dropping it stops them once their queues are empty.
 pub(crate) struct LogWriters {
@@ -90,15 +44,14 @@ impl LogWriters {
     /// If a thread cannot be spawned.
     pub(crate) fn start(threads: usize, journals: Vec<Journal>) -> io::Result<Arc<Self>> {
         let counters = Arc::new(Counters::default());
+        let syncs = Syncs::new(counters.clone());
         let statuses = journals.iter().map(|journal| journal.status().clone()).collect();
         let mut journals = journals.into_iter();
         let queues = (0..threads.max(1))
             .map(|number| {
                 let queue = Arc::new(Queue::default());
-                let (mine, counters, journal) = (queue.clone(), counters.clone(), journals.next());
-                std::thread::Builder::new()
-                    .name(format!("log-writer-{number}"))
-                    .spawn(move || run(&mine, journal, &counters))?;
+                let writer = Writer::new(queue.clone(), journals.next(), syncs.clone(), counters.clone());
+                std::thread::Builder::new().name(format!("log-writer-{number}")).spawn(move || writer.run())?;
                 Ok(queue)
             })
             .collect::<io::Result<_>>()?;
@@ -110,7 +63,7 @@ impl LogWriters {
         self.counters.read(self.statuses.iter().filter(|status| status.is_out_of_use()).count())
     }
 
-    /// Closes the journals, once the jobs queued so far are done. Returns whether all segments are synced.
+    /// Closes the journals after their next round. Returns whether the segments of all rounds are synced.
     pub(crate) fn end_journals(&self) -> bool {
         let (sender, results) = channel();
         for queue in &self.queues {
@@ -171,83 +124,6 @@ impl WriterHandle {
     pub(crate) fn close(&self, log: &Arc<Shared>) {
         if !self.writers.statuses.is_empty() {
             self.push(Job::Close(log.clone()));
-        }
-    }
-}
-
-fn run(queue: &Queue, mut journal: Option<Journal>, counters: &Counters) {
-    let _guard = AbortOnPanic;
-    let mut stalled = StalledLogs::default();
-    let mut began = Instant::now();
-    // True if all segments were synced when the journal was closed.
-    let mut settled = true;
-    loop {
-        // The writes of this round, and their places by log.
-        let (mut dirty, mut places) = (Vec::<Option<Dirty>>::new(), BTreeMap::new());
-        let (mut barriers, mut closed, mut ended) = (Vec::new(), Vec::new(), Vec::new());
-        let mut stop = false;
-        let begin = journal.as_ref().map(|journal| journal.next_round(began));
-        let pause = stalled.pause().into_iter().chain(journal.as_ref().and_then(Journal::pause)).min();
-        let drained = queue.drain(pause, begin);
-        began = Instant::now();
-        for job in stalled.try_again(counters).into_iter().chain(drained) {
-            let Some(job) = stalled.hold(job) else { continue };
-            match job {
-                Job::Write(write) => {
-                    counters.count_request();
-                    let at = *places.entry(write.log.id).or_insert(dirty.len());
-                    match dirty.get_mut(at).and_then(Option::as_mut) {
-                        Some(run) => run.join(write),
-                        None => dirty.push(Some(Dirty::new(write))),
-                    }
-                }
-                Job::Roll(roll) => {
-                    // Sync this round's writes of the log first, in its own file. The roll syncs those of earlier
-                    // rounds if necessary.
-                    if let Some(run) = places.remove(&roll.log.id).and_then(|at| dirty[at].take()) {
-                        commit(vec![run], None, counters);
-                    }
-                    if let Some(journal) = journal.as_ref().filter(|_| !roll.dropped.is_empty()) {
-                        journal.status().contents().note_truncation(&roll.log.directory);
-                    }
-                    if let Some(roll) = roll.run(counters) {
-                        stalled.add(roll, counters);
-                    }
-                }
-                Job::Barrier { done, .. } => barriers.push(done),
-                Job::Close(log) => closed.push(log),
-                Job::ReplaceJournal => journal.iter_mut().for_each(Journal::begin_replacement),
-                Job::EndJournal(done) => ended.push(done),
-                Job::Stop => stop = true,
-            }
-        }
-        commit(dirty.into_iter().flatten().collect(), journal.as_mut(), counters);
-        barriers.into_iter().for_each(|done| done());
-        if let Some(journal) = &mut journal {
-            journal.settle_closed(&closed);
-            journal.settle_old(counters);
-            journal.finish_replacement();
-        }
-        for done in ended {
-            settled &= journal.take().is_none_or(Journal::finish);
-            done(settled);
-        }
-        if stop {
-            stalled.give_up();
-            return;
-        }
-    }
-}
-
-/// A panic in a writer thread means a broken invariant, and its logs would wait forever. The process therefore aborts
-/// and recovers at its next startup.
-struct AbortOnPanic;
-
-impl Drop for AbortOnPanic {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            tracing::error!("a log-writer thread panicked; aborting the process");
-            std::process::abort();
         }
     }
 }

@@ -62,21 +62,20 @@ fn every_index_is_read_as_it_was_appended() {
 }
 
 #[test]
-fn what_a_cold_read_has_read_is_given_up_to_the_page_cache_but_for_its_end() {
-    let (mut fixture, mut model) = (Fixture::closed(64 << 20), Model::default());
-    fixture.engine = engine(0);
-    fixture.open().unwrap();
-    let large = "x".repeat(100_000);
-    for index in 0..80 {
-        let frame = command(1, index, model.end_offset(), &large);
-        model.append(std::slice::from_ref(&frame));
-        fixture.append(vec![frame]).unwrap();
+fn only_followers_and_the_scrubber_evict_from_the_page_cache() {
+    for (leader, evicted) in [(7, 0..1), (8, 2_000_000..3_100_000)] {
+        let mut fixture = Fixture::closed(64 << 20);
+        fixture.engine = engine(0);
+        fixture.open().unwrap();
+        fixture.vote(1, leader).unwrap();
+        (0..30).for_each(|index| fixture.append(vec![command(1, index, 0, &"x".repeat(100_000))]).unwrap());
+        fixture.barrier();
+        assert_eq!(fixture.read_all().unwrap().len(), 30);
+        let given_up = || fixture.disk.bytes_given_up(&fixture.newest_segment());
+        assert!(evicted.contains(&given_up()), "{} bytes of 3 MB", given_up());
+        let (before, scrubbed) = (given_up(), fixture.log().scrub().bytes);
+        assert_eq!(given_up() - before, 2 * scrubbed, "before and after it reads");
     }
-    let path = fixture.disk.paths().into_iter().find(|path| path.extension().is_some_and(|e| e == "log")).unwrap();
-    let before = fixture.disk.bytes_given_up(&path);
-    assert_eq!(fixture.read_all().unwrap(), model.frames());
-    let given_up = fixture.disk.bytes_given_up(&path) - before;
-    assert!((5_700_000..8_000_000).contains(&given_up), "{given_up} bytes of 8 MB, all but the last 2 MiB");
 }
 
 #[test]

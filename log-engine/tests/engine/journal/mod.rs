@@ -2,6 +2,7 @@
 //! The model test and the crash replay also run with a journal.
 
 mod changes;
+mod concurrency;
 mod erasure;
 mod failures;
 mod regions;
