@@ -19,7 +19,6 @@ use quorate_log_engine::BackgroundBudget;
 
 use crate::{
     catch_up::CatchUp,
-    clock::WallClock,
     codec::{self, Call},
     transport::{BoxFuture, Lane, PeerTransport, Route},
     types::{TypeConfig, Vote},
@@ -42,6 +41,9 @@ type Replies<'a> = Pin<Box<dyn Stream<Item = Result<AppendResult<TypeConfig>, Rp
 /// True if the entry at a log index is no longer in memory. Such entries are sent on the bulk lane.
 pub(crate) type IsOld = Arc<dyn Fn(u64) -> bool + Send + Sync>;
 
+/// True if a replica is a voter in the last membership of the log.
+pub(crate) type IsVoter = Arc<dyn Fn(ReplicaId) -> bool + Send + Sync>;
+
 /// Connects one replica to its peers.
 #[derive(Clone)]
 pub(crate) struct NetworkFactory {
@@ -51,7 +53,7 @@ pub(crate) struct NetworkFactory {
     pub(crate) is_old: IsOld,
     pub(crate) catch_up: CatchUp,
     pub(crate) background: Arc<BackgroundBudget>,
-    pub(crate) clock: Arc<dyn WallClock>,
+    pub(crate) is_voter: IsVoter,
 }
 
 impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
@@ -59,8 +61,8 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
 
     async fn new_client(&mut self, target: ReplicaId, node: &NodeId) -> Network {
         let route = Route { kind: self.kind, from: self.replica, to: target, node: *node };
-        let Self { transport, is_old, catch_up, background, clock, .. } = self.clone();
-        Network(LaneSelector { transport, route, is_old, catch_up, background, clock, acknowledged: Arc::default() })
+        let Self { transport, is_old, catch_up, background, is_voter, .. } = self.clone();
+        Network(LaneSelector { transport, route, is_old, catch_up, background, is_voter, acknowledged: Arc::default() })
     }
 }
 

@@ -127,7 +127,7 @@ impl RaftReplica {
         let failed = |reason: String| ReplicaOpenError::Raft { replica, reason };
         let config = environment.raft_config(record.group, store.damage().is_none()).map_err(failed)?;
         let transport = environment.transport.clone();
-        let log = store.clone();
+        let (log, members) = (store.clone(), store.clone());
         let network = NetworkFactory {
             transport: transport.clone(),
             kind: record.group.kind(),
@@ -135,7 +135,7 @@ impl RaftReplica {
             is_old: Arc::new(move |index| log.is_old(index)),
             catch_up: environment.catch_up.clone(),
             background: environment.engine.background().clone(),
-            clock: environment.clock.clone(),
+            is_voter: Arc::new(move |id| members.last_membership().membership().voter_ids().any(|voter| voter == id)),
         };
         let marked = Mutex::new(store.committed());
         let raft = Raft::new(replica, config, network, store.clone(), machine).await.map_err(|error| {

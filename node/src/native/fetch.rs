@@ -37,14 +37,11 @@ pub(super) async fn fetch(
     let mut wanted = request.offset;
     loop {
         reader.check()?;
-        if let Some(delay) = reader.delay() {
+        if let Some(delay) = reader.delay(until) {
             let late = || {
                 ApiError::new(
                     ErrorCode::Storage,
-                    format!(
-                        "offset {} is throttled, or is in the archive, which has not responded yet",
-                        request.offset
-                    ),
+                    format!("offset {} is in the archive, which has not responded yet", request.offset),
                 )
             };
             let ended = timeout_at(deadline, delay).await.unwrap_or_else(|_| Err(late()));

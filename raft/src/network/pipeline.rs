@@ -14,7 +14,6 @@ use std::{
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use openraft::{
-    EntryPayload,
     errors::{RPCError, Unreachable},
     raft::{AppendEntriesRequest, AppendError, AppendResult},
 };
@@ -22,15 +21,14 @@ use quorate_cluster_config::GroupKind;
 use quorate_log_engine::{BackgroundBudget, BackgroundWork};
 use tokio::time::{Instant, Sleep, sleep};
 
-use super::IsOld;
+use super::{IsOld, IsVoter};
 use crate::{
-    background::{is_backlog, yield_to_appends},
+    background::yield_to_appends,
     catch_up::CatchUp,
-    clock::WallClock,
     codec,
     timer::tick_before,
     transport::{Lane, PeerTransport, Route, Session},
-    types::{Entry, LogId, TypeConfig},
+    types::{LogId, TypeConfig},
 };
 
 /// Maximum bytes in flight in one session. Above this limit, no further request is taken from Raft.
@@ -61,7 +59,7 @@ pub(super) struct LaneSelector {
     pub(super) is_old: IsOld,
     pub(super) catch_up: CatchUp,
     pub(super) background: Arc<BackgroundBudget>,
-    pub(super) clock: Arc<dyn WallClock>,
+    pub(super) is_voter: IsVoter,
     /// The peer has acknowledged all entries before this log index.
     pub(super) acknowledged: Arc<AtomicU64>,
 }
@@ -87,12 +85,9 @@ impl LaneSelector {
     }
 
     /// Waits until entries from the disk may be sent.
-    async fn throttle(&self, entries: &[Entry], bytes: u64) {
-        let is_old = |entry: &Entry| match &entry.payload {
-            EntryPayload::Normal(proposal) => is_backlog(&*self.clock, proposal.leader_time_ms),
-            _ => true,
-        };
-        if self.route.kind == GroupKind::Partition && entries.iter().all(is_old) {
+    async fn throttle(&self, bytes: u64) {
+        // Commits may be waiting for a voter.
+        if self.route.kind == GroupKind::Partition && !(self.is_voter)(self.route.to) {
             yield_to_appends(&self.background, BackgroundWork::CatchUp, bytes).await;
         }
         self.catch_up.spend(bytes).await;
@@ -319,7 +314,7 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
             _ if self.lane != Lane::Bulk || self.in_memory > 0 => {}
             0 => {}
             1 if self.sent.is_none() => self.way.catch_up.owe(bytes as u64),
-            _ => self.way.throttle(&request.entries, bytes as u64).await,
+            _ => self.way.throttle(bytes as u64).await,
         }
         let previous = request.prev_log_id;
         let last = request.entries.last().map(|entry| entry.log_id).or(previous);

@@ -65,7 +65,7 @@ fn network(room: usize) -> (Network, mpsc::Receiver<Vec<Bytes>>, runtime::mpsc::
             is_old: Arc::new(|_| false),
             catch_up: CatchUp::new(0),
             background: Arc::default(),
-            clock: Arc::new(crate::SystemClock),
+            is_voter: Arc::new(|_| true),
             acknowledged: Arc::default(),
         }),
         arriving,
@@ -219,7 +219,7 @@ async fn old_entries_take_their_own_lane_once_all_before_is_answered() {
         is_old: Arc::new(|index| (3..10).contains(&index)),
         catch_up: CatchUp::new(0),
         background: Arc::default(),
-        clock: Arc::new(crate::SystemClock),
+        is_voter: Arc::new(|_| true),
         acknowledged: Arc::default(),
     });
     let input = stream::iter((1..=40).map(request)).chain(stream::pending());
@@ -256,4 +256,17 @@ async fn old_entries_wait_for_the_rate_limit_but_a_probe_does_not() {
     let mut pipeline = Pipeline::open(way, Lane::Bulk, stream::iter((1..=3).map(request))).await.unwrap();
     assert!(pipeline.next().now_or_never().is_none());
     assert_eq!(arriving.len(), 1);
+}
+
+#[tokio::test]
+async fn only_learners_wait_for_the_background_budget() {
+    for (is_voter, sent) in [(true, 3), (false, 1)] {
+        let (Network(way), arriving, _answer) = network(8);
+        let way = LaneSelector { is_old: Arc::new(|_| true), is_voter: Arc::new(move |_| is_voter), ..way };
+        let later = std::time::Instant::now() + Duration::from_secs(60);
+        way.background.spend(quorate_log_engine::BackgroundWork::CatchUp, 1 << 40, later).unwrap();
+        let mut pipeline = Pipeline::open(way, Lane::Bulk, stream::iter((1..=3).map(request))).await.unwrap();
+        assert!(pipeline.next().now_or_never().is_none());
+        assert_eq!(arriving.len(), sent);
+    }
 }

@@ -187,8 +187,8 @@ pub struct PartitionReplica {
     pub(super) indexing: tokio::sync::Mutex<()>,
     pub(super) turns: Arc<Turns>,
     pub(super) archived: Archived,
-    /// The offset at which the last throttled consumer continues, and the time.
-    pub(super) replay_pause: Mutex<Option<(u64, std::time::Instant)>>,
+    /// The offsets at which throttled consumers continue, and the times.
+    pub(super) replay_pauses: Mutex<Vec<(u64, std::time::Instant)>>,
 }
 
 impl PartitionReplica {
@@ -237,7 +237,7 @@ impl PartitionReplica {
             indexing,
             turns,
             archived: Archived::new(environment),
-            replay_pause: Mutex::default(),
+            replay_pauses: Mutex::default(),
         })
     }
 

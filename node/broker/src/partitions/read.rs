@@ -205,13 +205,13 @@ impl PartitionReader {
     /// Returns what a fetch must wait for before it claims memory: the throttling of old records, and their download if they are only
     /// in the archive. It is ready at once if they are cached, and dropping it loses no progress.
     #[must_use]
-    pub fn delay(&self) -> Option<Delay> {
+    pub fn delay(&self, throttled_until: Instant) -> Option<Delay> {
         let (id, offset) = (self.id, self.offset);
         let (pause, download) = (self.replica.replay_pause(offset), self.replica.download(offset));
         let is_needed = pause.is_some() || download.is_some();
         let wait = async move {
             if let Some(due) = pause {
-                tokio::time::sleep_until(due.into()).await;
+                tokio::time::sleep_until(throttled_until.min(due.into())).await;
             }
             let Some(download) = download else { return Ok(()) };
             download.await.map_err(|error| unreadable(id, offset, &error))

@@ -11,6 +11,8 @@ use crate::{
     peers::{Fitness, Vitals},
 };
 
+pub(super) const WHILE_PAUSED: &str = "healing is paused; see `quorate cluster healing resume`";
+
 /// The cluster as one node sees it.
 pub(super) struct Outlook<'a> {
     pub(super) state: &'a MetadataState,
@@ -41,7 +43,7 @@ impl<'a> Outlook<'a> {
             return None;
         }
         if self.is_paused() {
-            return Some("healing is paused; see `quorate cluster healing resume`".to_owned());
+            return Some(WHILE_PAUSED.to_owned());
         }
         let is_drained = self.state.node(node).is_some_and(|row| row.drained);
         is_drained.then(|| format!("it is drained for maintenance; see `quorate node undrain {node}`"))

@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate_protocol::{HealingStatus, NodeHealing};
 use quorate_raft::WallClock;
 
+use super::holds::WHILE_PAUSED;
 use crate::{
     Member,
     peers::{Fitness, Vitals},
@@ -22,6 +23,8 @@ impl Member {
             let actions = all.values().flat_map(|vitals| &vitals.actions).filter(|(about, _)| *about == node);
             let mut actions: Vec<&str> = actions.map(|(_, action)| action.as_str()).collect();
             actions.dedup();
+            // The actions may have been reported just before the pause ended.
+            actions.retain(|action| status.paused_for.is_some() || !action.ends_with(WHILE_PAUSED));
             if actions.is_empty() && state.healing().rebuilds.contains_key(&node) {
                 actions.push("it gets no replicas until it has worked for a while");
             }

@@ -259,7 +259,8 @@ impl PartitionFetch {
             if is_in_range { Ok(reader.visible_end()) } else { Err(KafkaError::from(ErrorCode::OFFSET_OUT_OF_RANGE)) }
         };
         let refreshed = refreshed.await.and_then(|visible_end| {
-            self.delay = self.delay.take().or_else(|| reader.delay()).filter(|_| self.preferred.is_none());
+            self.delay =
+                self.delay.take().or_else(|| reader.delay(confirmed_until)).filter(|_| self.preferred.is_none());
             if let Some(ended) = self.delay.clone().and_then(FutureExt::now_or_never) {
                 self.delay = None;
                 reader.check().and(ended)?;
