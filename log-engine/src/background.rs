@@ -17,10 +17,11 @@ const RATE_MIN: f64 = (8 << 20) as f64;
 const RATE_MAX: f64 = (64_u64 << 30) as f64;
 /// The growth of the rate in a window without a slow append.
 const GROWTH: f64 = 1.15;
-/// An append is slow if it takes this many times as long as the slowest one of nine in ten undisturbed windows.
+/// An append is slow if it takes this many times as long as the slowest one of three in four undisturbed windows. A higher
+/// percentile would include windows that the work of other nodes has disturbed.
 const SLOW_FROM: f64 = 1.2;
 /// The number of undisturbed windows that are remembered.
-const BASELINE_WINDOWS: usize = 64;
+const BASELINE_WINDOWS: usize = 256;
 /// A step takes about this long at the current rate, because an append may have to wait for a whole step.
 const STEP_TIME: Duration = Duration::from_millis(5);
 const STEP_BYTES_MIN: usize = 128 << 10;
@@ -117,7 +118,7 @@ impl State {
 
     fn is_slow(&self, latency: Duration) -> bool {
         let as_slow = self.baseline.iter().filter(|usual| usual.mul_f64(SLOW_FROM) >= latency).count();
-        10 * as_slow <= self.baseline.len()
+        4 * as_slow <= self.baseline.len()
     }
 
     /// Ends the window if it is over, and adapts the rate.
