@@ -96,6 +96,8 @@ fn next_step(
     let missing: Vec<NodeId> = chosen.iter().copied().filter(|node| !voting.contains_key(node)).collect();
     let add = missing.iter().find(|node| heard(**node)).and_then(|node| Some((*wanted.get(node)?, *node)));
     let mut drops: Vec<NodeId> = voting.keys().copied().filter(|node| !chosen.contains(node)).collect();
+    // A voter that is dropped returns as a learner only if it has registered, which it cannot do outside the group.
+    drops.retain(|node| state.node(*node).is_some() || add.is_some() && !heard(*node));
     drops.sort_by_key(|node| (heard(*node), *node));
     // A leaving node is removed even if its replacement is down. Other voters stay until it is up.
     let leaves = |node: &NodeId| state.node(*node).is_some_and(|row| row.leaving.is_some());
@@ -205,6 +207,15 @@ mod tests {
     fn place() -> NodePlace {
         let address = Address::parse("localhost:1").unwrap();
         NodePlace { client_address: address.clone(), peer_address: address, rack: None }
+    }
+
+    #[test]
+    fn a_fourth_seed_becomes_a_learner_only_after_it_has_registered() {
+        let (mut cluster, node, metadata_replica) = (Cluster::new(), NodeId(4), ReplicaId(4));
+        cluster.members.voters.insert(metadata_replica, node);
+        assert_eq!(cluster.settle(), (vec![1, 2, 3, 4], vec![]));
+        cluster.apply(&MetadataCommand::RegisterNode { node, metadata_replica, place: place(), levels: LEVELS });
+        assert_eq!(cluster.settle(), (vec![1, 2, 3], vec![4]));
     }
 
     #[test]
