@@ -1,12 +1,15 @@
 # The benchmarks, which docs/benchmarks.md describes. Included by the Makefile.
 
-.PHONY: bench bench-builds bench-kafka bench-compaction bench-transactions bench-keys bench-archive bench-http bench-engine
+.PHONY: bench bench-builds bench-sweep bench-kafka bench-compaction bench-transactions bench-keys bench-archive bench-http bench-engine
 
 bench: optimized
 	@scripts/bench.sh "$(OPTIMIZED)"
 
 bench-builds: optimized
 	@scripts/bench-builds.py $(if $(BASELINE),"$(BASELINE)") "$(OPTIMIZED)"
+
+bench-sweep: optimized
+	@scripts/bench-sweep.py "$(OPTIMIZED)" $(if $(BASELINE),"$(BASELINE)") kafka
 
 bench-kafka: optimized
 	@scripts/bench-kafka.py "$(OPTIMIZED)"

@@ -1,0 +1,145 @@
+#!/usr/bin/env python3
+"""Measures clients with their default settings on disks of several speeds: docs/benchmarks.md.
+
+    scripts/bench-sweep.py BIN_DIR [BIN_DIR|kafka]...
+
+In the environment:
+    CASES                  some of 1 to 9, bulk, tls, backlog, retention and distant [all of them]
+    RUN_SECONDS=10         the duration of each phase
+    RETENTION_SECONDS=1200 the duration of the full load in the case `retention`
+    BENCH_DIR              a directory on the disk to measure [the system's temporary directory]; some 20 GB are needed there for a while
+"""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from archive_tools import Failed, expect, run
+from many_partitions import CLIENTS, Missing
+from sweep_systems import SOURCES, System
+
+# isort: split
+import packages
+
+SECONDS, RETENTION_SECONDS = int(os.environ.get("RUN_SECONDS", "10")), int(os.environ.get("RETENTION_SECONDS", "1200"))
+RECORD_BYTES, REPLICAS, LIGHT_RATE, KAFKA_WARM_UP_SECONDS = 1024, 3, 1000, 60
+# Quorate throttles consumers only of records that are older than 10 s.
+BACKLOG_AGE_SECONDS = 11
+# The optimizing compiler would take a core from the servers for most of a run.
+JAVA = ["java", "-Xmx2G", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
+
+
+@dataclass(frozen=True)
+class Case:
+    sync_ms: int = 2
+    partitions: int = 100
+    client: str = "java"
+    producers: int = 1
+    keys: str = "unkeyed"
+
+
+# The numbered cases contain each pair of values, except that `quorate bench` always spreads its records as keys would.
+CASES = {
+    "1": Case(0, 1, "java", 1, "unkeyed"),
+    "2": Case(0, 100, "librdkafka", 50, "unkeyed"),
+    "3": Case(0, 1000, "sdk", 50, "keyed"),
+    "4": Case(2, 1, "librdkafka", 1, "keyed"),
+    "5": Case(2, 100, "sdk", 1, "keyed"),
+    "6": Case(2, 1000, "java", 50, "unkeyed"),
+    "7": Case(10, 1, "sdk", 50, "keyed"),
+    "8": Case(10, 100, "java", 1, "keyed"),
+    "9": Case(10, 1000, "librdkafka", 1, "unkeyed"),
+    "bulk": Case(2, 4, "sdk", 4, "keyed"),
+    "tls": Case(),
+    "backlog": Case(),
+    "retention": Case(partitions=4),
+    "distant": Case(),
+}
+
+
+class Sweep:
+    def __init__(self, programs: Path) -> None:
+        self.quorate, self.kept = programs / "quorate", programs.parent / "kafka-clients"
+        self.java = [*JAVA, "-cp", packages.classes(CLIENTS / "apache-kafka", self.kept)]
+        self.environment = os.environ | packages.prepare(CLIENTS / "confluent-kafka", self.kept)[1]
+
+    def tool(self, system: System, name: str, line: str) -> str:
+        return run(*self.java, f"org.apache.kafka.tools.{name}", "--bootstrap-server", system.servers(), *line.split())
+
+    def load(self, system: System, topic: str, case: Case, *phases: tuple[int, int]) -> list[Any]:
+        """Runs phases of a rate and a duration, where 0 is full speed. Kafka gets librdkafka in place of the SDK."""
+        if case.client == "sdk" and not system.is_kafka:
+            common = f"--server {system.servers()} --topic {topic} --producers {case.producers} --output json"
+            lines = [(f"latency --warm-up 0s --rate {rate}" if rate else "produce") + f" --seconds {seconds}" for rate, seconds in phases]
+            return [json.loads(run(self.quorate, "bench", *line.split(), *common.split())) for line in lines]
+        program = [*self.java, SOURCES / "Load.java"] if case.client == "java" else [sys.executable, SOURCES / "load.py"]
+        command = [*program, system.servers(topic == "tls"), topic, str(case.producers), case.keys, *(f"{a}:{b}" for a, b in phases)]
+        environment = self.environment | ({"CA": str(system.certificate)} if topic == "tls" else {})
+        done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=RETENTION_SECONDS + 3 * SECONDS + 600)
+        expect(done.returncode == 0, f"the producer has failed: {done.stderr.strip()}")
+        return [json.loads(line) for line in done.stdout.splitlines() if line.startswith("{")]
+
+    def drain(self, system: System, case: Case, records: int) -> tuple[float, Any]:
+        """Returns the MB/s of a consumer of the backlog, and the result of the light load beside it."""
+        time.sleep(BACKLOG_AGE_SECONDS - 5)
+        with ThreadPoolExecutor() as pool:
+            light = pool.submit(self.load, system, "backlog", case, (LIGHT_RATE, 3), (LIGHT_RATE, 2 * SECONDS))
+            time.sleep(5)
+            output = self.tool(system, "ConsumerPerformance", f"--topic backlog --num-records {records} --timeout 60000")
+            return float(output.split()[-1]) * RECORD_BYTES / 1e6, light.result()[-1]
+
+    def measure(self, system: System, name: str, case: Case, seconds: int) -> str:
+        retention = f"--config retention.bytes={256 << 20} --config segment.bytes={64 << 20}" * (name == "retention")
+        shape = f"--partitions {case.partitions} --replication-factor {REPLICAS}"
+        self.tool(system, "TopicCommand", f"--create --topic {name} {shape} {retention}")
+        system.set_sync_delay(case.sync_ms)
+        before = system.disk_counters()
+        phases = self.load(system, name, case, (0, (SECONDS + 1) // 2), (0, seconds), (LIGHT_RATE, SECONDS))
+        records, mb_per_s, light = sum(phase["messages"] for phase in phases), phases[1]["mb_per_s"], phases[2]
+        stored_mb = records * RECORD_BYTES * REPLICAS / 1e6
+        syncs, writes, written = ((now - then) / stored_mb for then, now in zip(before, system.disk_counters(), strict=True))
+        if name == "backlog":
+            mb_per_s, light = self.drain(system, case, records)
+        system.set_sync_delay(0)
+        self.tool(system, "TopicCommand", f"--delete --topic {name}")
+        p50, p99 = light["ack_ms"]["p50"], light["ack_ms"]["p99"]
+        return f"{mb_per_s:7.1f} {p50:7.1f} {p99:7.1f} {syncs:8.1f} {writes:9.1f} {written / 1e6:6.2f}"
+
+    def run(self, label: str, names: list[str]) -> None:
+        with ExitStack() as stack:
+            system = System(label, self.kept, stack, is_distant=names == ["distant"])
+            if system.is_kafka:
+                self.measure(system, "warm", Case(), KAFKA_WARM_UP_SECONDS)
+            for name in names:
+                case, seconds = CASES[name], RETENTION_SECONDS if name == "retention" else SECONDS
+                what = f"{name:9} {case.sync_ms:7} {case.partitions:10} {case.producers:3} {case.client:10} {case.keys:7}"
+                print(what, self.measure(system, name, case, seconds), label, flush=True)
+
+
+def main() -> None:
+    systems, names = sys.argv[1:], os.environ.get("CASES", " ".join(CASES)).split()
+    if not systems or not Path(systems[0], "quorate").is_file() or not set(names) <= set(CASES):
+        sys.exit(__doc__)
+    # A signal ends the script by an exception, so that the servers are stopped.
+    for code in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(code, lambda code, _: sys.exit(128 + code))
+    print("CASE      SYNC MS PARTITIONS PRODUCERS      RECORDS    MB/S  P50 MS  P99 MS SYNCS/MB WRITES/MB  BYTES SYSTEM")
+    try:
+        sweep = Sweep(Path(systems[0]).resolve())
+        for group in filter(None, ([name for name in names if (name == "distant") == is_distant] for is_distant in (False, True))):
+            for system in systems:
+                sweep.run(system, group)
+    except (Failed, Missing, OSError, subprocess.TimeoutExpired) as failed:
+        sys.exit(f"bench-sweep: {failed}")
+
+
+if __name__ == "__main__":
+    main()
