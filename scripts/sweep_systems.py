@@ -45,6 +45,7 @@ class System:
         # With Kafka's own intervals, the disk would need space for six more minutes of records.
         settings = ["log.retention.check.interval.ms=10000", "log.segment.delete.delay.ms=1000"]
         settings += ["ssl.keystore.type=PEM", f"ssl.keystore.location={both}"]
+        settings += ["listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT"]
         with patch.dict(os.environ, variables | ({"SWEEP_DETOUR": "1"} if is_distant else {})):
             self.cluster = KafkaWithTls(kept, work, settings) if self.is_kafka else Quorate(Path(name).resolve(), work)
             ports = [port + offset for port in self.cluster.ports for offset in (0, 100, 200)]
