@@ -130,6 +130,12 @@ impl RaftReplica {
         Ballot { unfit, ..ballot }
     }
 
+    /// Returns the time that this replica took to make its last vote durable.
+    #[must_use]
+    pub fn vote_write_time(&self) -> Duration {
+        self.store().vote_write_time()
+    }
+
     /// Returns the end of this replica's log.
     #[must_use]
     pub fn log_tail(&self) -> LogTail {

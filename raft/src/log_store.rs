@@ -11,6 +11,7 @@ use std::{
     fmt, io,
     ops::{RangeBounds, RangeInclusive},
     sync::Arc,
+    time::Duration,
 };
 
 use futures::{Stream, TryStreamExt, stream};
@@ -67,6 +68,7 @@ struct Shared {
     catch_up: CatchUp,
     windows: Mutex<TimeWindows>,
     durable_end: watch::Sender<DurableEnd>,
+    vote_write_time: Mutex<Duration>,
 }
 
 /// Resolves when entries are on stable storage.
@@ -118,6 +120,7 @@ impl LogStore {
             committed: Mutex::new(committed),
             memberships: Mutex::new(memberships),
             truncations: Mutex::new(0),
+            vote_write_time: Mutex::default(),
             snapshots,
             catch_up,
         });
@@ -126,6 +129,10 @@ impl LogStore {
 
     pub(crate) fn log(&self) -> &Log {
         &self.0.log
+    }
+
+    pub(crate) fn vote_write_time(&self) -> Duration {
+        *self.0.vote_write_time.lock()
     }
 
     pub(crate) fn scanned_from(&self) -> u64 {
@@ -363,8 +370,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             voted_for: vote.leader_id.voted_for.0,
             committed: vote.committed,
         };
+        let began = tokio::time::Instant::now();
         self.0.log.save_vote(vote, Box::new(move |result| drop(done.send(result))));
-        saved.await.map_err(io::Error::other)?.map_err(io::Error::from)
+        saved.await.map_err(io::Error::other)??;
+        *self.0.vote_write_time.lock() = began.elapsed();
+        Ok(())
     }
 
     /// In memory only: see [`LogStore::durable_committed`].

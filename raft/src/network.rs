@@ -30,7 +30,7 @@ pub(crate) use pipeline::IN_FLIGHT_REQUESTS_MAX;
 use pipeline::{LaneSelector, Pipeline, Rpc, unreachable};
 
 /// A vote waits for its voter's `fsync`, which a loaded disk may hold up far longer than a heartbeat takes.
-const VOTE_TIMEOUT: Duration = Duration::from_secs(2);
+const VOTE_TIMEOUT: Duration = pipeline::ANSWER_TIMEOUT;
 /// A snapshot waits until its receiver has it on stable storage.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A leadership transfer is accepted immediately or not at all.

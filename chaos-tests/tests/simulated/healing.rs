@@ -118,7 +118,7 @@ async fn split_votes_end_although_all_disks_are_slow() {
     let client = connect(&cluster.nodes[victim as usize % 3].client_address(), WITHIN).await;
     let topic = cluster.create_topic(&client, "orders", 12).await;
     wait_until_healthy(&client).await;
-    let slow = NodeFaults { sync_delay_ms: 500, ..NodeFaults::default() };
+    let slow = NodeFaults { sync_delay_ms: 900, ..NodeFaults::default() };
     cluster.nodes.iter().for_each(|node| node.set_faults(slow).unwrap());
     cluster.nodes[victim as usize - 1].kill_9();
     let is_led = async || {

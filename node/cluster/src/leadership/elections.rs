@@ -30,11 +30,15 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const URGENT_INTERVAL: Duration = Duration::from_millis(50);
 /// The time for which a leader's node must report that its replica does not lead before the leader counts as gone.
 const GRACE: Duration = Duration::from_millis(300);
-/// The time allowed for an election in progress: its votes must be written to disk.
+/// The time allowed for an election in progress, in addition to that of its writes.
 const ELECTION_MAX: Duration = Duration::from_secs(1);
 /// The random time that is added to it. It doubles with each consecutive failed election, this many times at most.
 const ELECTION_SPREAD: Duration = Duration::from_millis(500);
 const DOUBLINGS_MAX: u32 = 3;
+/// An election takes this many consecutive writes: the candidate and a voter each save the vote, and then its result.
+const WRITES_PER_ELECTION: u32 = 4;
+/// The most time allowed for each of them, so that a disk that hung once does not delay the next election for long.
+const WRITE_TIME_MAX: Duration = Duration::from_secs(3);
 /// A status that arrives this soon after the vote may predate it.
 const STATUS_AFTER: Duration = Duration::from_millis(450);
 /// The delay before a replica stands for election, per replica ranked ahead of it.
@@ -59,6 +63,7 @@ struct Watch {
     gone: Option<Instant>,
     /// The number of replicas ranked ahead of this one; `None` until the other nodes have been queried.
     rank: Option<u32>,
+    rank_delay: Duration,
     /// The earliest time of its next attempt.
     next: Instant,
     /// The number of consecutive terms before this one that had no leader.
@@ -147,9 +152,9 @@ impl Elections {
     /// reach a majority.
     fn check_replica(&mut self, member: &Member, replica: &RaftReplica, led: &Led) {
         let (us, now) = (member.identity.node, Instant::now());
-        let watch = self.watched.entry(replica.id()).or_insert_with(|| Watch::new(replica.ballot(), 0, now));
+        let watch = self.watched.entry(replica.id()).or_insert_with(|| Watch::new(replica, None, now));
         if !replica.is_current(&watch.ballot) {
-            *watch = watch.followed_by(replica.ballot(), now);
+            *watch = Watch::new(replica, Some(watch), now);
         }
         let ballot = &watch.ballot;
         replica.mute(ballot.role == Role::Leader && !member.detector.reaches_majority(us, &ballot.quorums));
@@ -211,7 +216,7 @@ impl Elections {
         for id in &self.unsettled {
             let Some(watch) = self.watched.get_mut(id) else { continue };
             let (Some(gone), Some(rank)) = (watch.gone, watch.rank) else { continue };
-            if now < (gone + RANK_DELAY * rank).max(watch.next) {
+            if now < (gone + watch.rank_delay * rank).max(watch.next) {
                 continue;
             }
             watch.next = now + RETRY + RETRY_SPREAD.mul_f64(rand::random::<f64>());
@@ -256,18 +261,19 @@ impl Elections {
 }
 
 impl Watch {
-    fn new(ballot: Ballot, failures: u32, now: Instant) -> Self {
+    fn new(replica: &RaftReplica, previous: Option<&Self>, now: Instant) -> Self {
+        let ballot = replica.ballot();
+        let failures = previous
+            .filter(|previous| !previous.ballot.is_elected())
+            .map_or(0, |previous| previous.failures.saturating_add(u32::from(ballot.term() > previous.ballot.term())));
+        let writes = replica.vote_write_time().min(WRITE_TIME_MAX) * WRITES_PER_ELECTION;
         let spread = ELECTION_SPREAD * (1 << failures.min(DOUBLINGS_MAX));
-        let election_timeout = ELECTION_MAX + spread.mul_f64(rand::random());
-        Self { ballot, since: now, doubt: None, gone: None, rank: None, next: now, failures, election_timeout }
-    }
-
-    fn followed_by(&self, ballot: Ballot, now: Instant) -> Self {
-        let failures = match self.ballot.is_elected() {
-            true => 0,
-            false => self.failures.saturating_add(u32::from(ballot.term() > self.ballot.term())),
-        };
-        Self::new(ballot, failures, now)
+        let election_timeout = ELECTION_MAX + writes + spread.mul_f64(rand::random());
+        // The vote is split again unless the first candidate's request arrives before the second stands, even if its writes take
+        // twice as long. The write time of an elected ballot may be months old.
+        let rank_delay = RANK_DELAY + if ballot.is_elected() { Duration::ZERO } else { 2 * writes };
+        let (doubt, gone, rank) = (None, None, None);
+        Self { ballot, since: now, doubt, gone, rank, rank_delay, next: now, failures, election_timeout }
     }
 }
 
