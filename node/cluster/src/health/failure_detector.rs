@@ -25,6 +25,10 @@ use tokio::{
 
 /// The time without a ping response after which a node is suspected.
 const SUSPECT_AFTER: Duration = Duration::from_millis(500);
+/// A node whose tasks run later than this on average is overloaded. A ping passes through about ten tasks on the two nodes.
+const LATENESS_TOLERATED: Duration = Duration::from_millis(25);
+/// The greatest factor by which an overloaded node extends its timeouts.
+const EXTENSION_MAX: u32 = 8;
 /// The number of consecutive refused pings after which a node is suspected sooner, because its process has exited.
 const REFUSED_PINGS_MIN: u32 = 2;
 const SUSPECT_REFUSING_AFTER: Duration = Duration::from_millis(170);
@@ -74,6 +78,8 @@ pub struct FailureDetector {
     changed: watch::Sender<u64>,
     /// Wakes the ping task to ping a node early.
     pub(crate) ping_now: Notify,
+    /// The moving average of the time that this node's tasks wait for a CPU.
+    lateness: Mutex<Duration>,
 }
 
 impl Peer {
@@ -98,19 +104,28 @@ impl Peer {
         self.responses = self.responses.saturating_add(1);
     }
 
-    fn is_silent(&self, now: Instant) -> bool {
-        let after = if self.refused_pings >= REFUSED_PINGS_MIN { SUSPECT_REFUSING_AFTER } else { SUSPECT_AFTER };
+    fn is_silent(&self, now: Instant, timeout: Duration) -> bool {
+        let after = if self.refused_pings >= REFUSED_PINGS_MIN { SUSPECT_REFUSING_AFTER } else { timeout };
         now.duration_since(self.responded) >= after
-    }
-
-    fn is_suspect(&self, now: Instant, before: bool) -> bool {
-        self.is_silent(now) || before && self.responses < TRUSTED_AFTER
     }
 }
 
 impl FailureDetector {
     fn peers(&self) -> MutexGuard<'_, BTreeMap<NodeId, Peer>> {
         self.peers.lock()
+    }
+
+    /// Records how late a timer of this node has run.
+    pub(crate) fn record_lateness(&self, late: Duration) {
+        let (late, mut average) = (late.min(LATENESS_TOLERATED * EXTENSION_MAX), self.lateness.lock());
+        // It falls more slowly than it rises, because load comes in bursts.
+        let weight = if late > *average { 4 } else { 16 };
+        *average = (*average * (weight - 1) + late) / weight;
+    }
+
+    /// Extends a timeout for other nodes while this one is overloaded. They probably are too, and elections would add to the load.
+    pub(crate) fn extended(&self, timeout: Duration) -> Duration {
+        timeout.mul_f64(self.lateness.lock().div_duration_f64(LATENESS_TOLERATED).max(1.0))
     }
 
     /// Returns the nodes that this node suspects.
@@ -147,7 +162,7 @@ impl FailureDetector {
     /// Returns true if a node is silent, or has not responded since one of its connections broke. This is known seconds
     /// before the node counts as down.
     pub(crate) fn misses(&self, node: NodeId, now: Instant) -> bool {
-        self.peers().get(&node).is_some_and(|peer| peer.doubted || peer.is_silent(now))
+        self.peers().get(&node).is_some_and(|peer| peer.doubted || peer.is_silent(now, self.extended(SUSPECT_AFTER)))
     }
 
     /// Returns false if a ping must be ignored, because this node cannot open a connection to its sender. Both nodes then
@@ -250,14 +265,13 @@ impl FailureDetector {
                 peer.responded = now;
             }
         }
-        let before = self.suspects();
+        let (before, timeout) = (self.suspects(), self.extended(SUSPECT_AFTER));
         let suspect = |(node, peer): (&NodeId, &mut Peer)| {
-            let known = before.contains(node);
-            let suspect = peer.is_suspect(now, known);
-            if suspect && !known || peer.is_silent(now) {
+            let is_silent = peer.is_silent(now, timeout);
+            if is_silent {
                 peer.responses = 0;
             }
-            suspect.then_some(*node)
+            (is_silent || before.contains(node) && peer.responses < TRUSTED_AFTER).then_some(*node)
         };
         let suspects: BTreeSet<NodeId> = peers.iter_mut().filter_map(suspect).collect();
         drop(peers);
@@ -283,7 +297,7 @@ impl FailureDetector {
         let due = peers.iter_mut().filter(|(node, peer)| peer.waiting < PINGS_MAX && ours(**node, peer));
         due.map(|(node, peer)| {
             peer.waiting += 1;
-            (*node, now.duration_since(peer.responded) < SUSPECT_AFTER)
+            (*node, now.duration_since(peer.responded) < self.extended(SUSPECT_AFTER))
         })
         .collect()
     }

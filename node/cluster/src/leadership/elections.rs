@@ -38,7 +38,7 @@ const DOUBLINGS_MAX: u32 = 3;
 /// An election takes this many consecutive writes: the candidate and a voter each save the vote, and then its result.
 const WRITES_PER_ELECTION: u32 = 4;
 /// The most time allowed for each of them, so that a disk that hung once does not delay the next election for long.
-const WRITE_TIME_MAX: Duration = Duration::from_secs(3);
+const WRITE_TIME_MAX: Duration = Duration::from_secs(2);
 /// A status that arrives this soon after the vote may predate it.
 const STATUS_AFTER: Duration = Duration::from_millis(450);
 /// The delay before a replica stands for election, per replica ranked ahead of it.
@@ -63,7 +63,8 @@ struct Watch {
     gone: Option<Instant>,
     /// The number of replicas ranked ahead of this one; `None` until the other nodes have been queried.
     rank: Option<u32>,
-    rank_delay: Duration,
+    /// The additional time that it leaves to the first of them.
+    head_start: Duration,
     /// The earliest time of its next attempt.
     next: Instant,
     /// The number of consecutive terms before this one that had no leader.
@@ -216,7 +217,7 @@ impl Elections {
         for id in &self.unsettled {
             let Some(watch) = self.watched.get_mut(id) else { continue };
             let (Some(gone), Some(rank)) = (watch.gone, watch.rank) else { continue };
-            if now < (gone + watch.rank_delay * rank).max(watch.next) {
+            if now < (gone + RANK_DELAY * rank + watch.head_start * rank.min(1)).max(watch.next) {
                 continue;
             }
             watch.next = now + RETRY + RETRY_SPREAD.mul_f64(rand::random::<f64>());
@@ -271,9 +272,9 @@ impl Watch {
         let election_timeout = ELECTION_MAX + writes + spread.mul_f64(rand::random());
         // The vote is split again unless the first candidate's request arrives before the second stands, even if its writes take
         // twice as long. The write time of an elected ballot may be months old.
-        let rank_delay = RANK_DELAY + if ballot.is_elected() { Duration::ZERO } else { 2 * writes };
+        let head_start = if ballot.is_elected() { Duration::ZERO } else { 2 * writes };
         let (doubt, gone, rank) = (None, None, None);
-        Self { ballot, since: now, doubt, gone, rank, rank_delay, next: now, failures, election_timeout }
+        Self { ballot, since: now, doubt, gone, rank, head_start, next: now, failures, election_timeout }
     }
 }
 

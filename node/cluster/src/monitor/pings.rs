@@ -24,7 +24,11 @@ pub(crate) async fn ping_peers(member: Arc<Member>) {
     let mut last_update = Instant::now();
     loop {
         let in_time = tokio::select! {
-            _ = ticks.tick() => true,
+            due = ticks.tick() => {
+                // The first tick lies in the past.
+                member.detector.record_lateness(due.max(last_update).elapsed());
+                true
+            }
             () = member.detector.ping_now.notified() => false,
         };
         let now = Instant::now();
@@ -45,9 +49,10 @@ pub(crate) async fn ping_peers(member: Arc<Member>) {
 
 async fn ping(member: Arc<Member>, node: NodeId, heard: bool) {
     let suspects: Vec<NodeId> = member.detector.suspects().iter().copied().collect();
+    let timeout = member.detector.extended(PING_TIMEOUT);
     let ask = async {
         let client = member.rpc.get(node).await.ok()?;
-        match client.ping(crate::peers::within(PING_TIMEOUT), member.identity.node, suspects, heard).await {
+        match client.ping(crate::peers::within(timeout), member.identity.node, suspects, heard).await {
             Ok(suspects) => Some(suspects),
             Err(_) => {
                 member.rpc.forget(node).await;
@@ -56,7 +61,7 @@ async fn ping(member: Arc<Member>, node: NodeId, heard: bool) {
         }
     };
     let began = Instant::now();
-    let outcome = match tokio::time::timeout(PING_TIMEOUT, ask).await {
+    let outcome = match tokio::time::timeout(timeout, ask).await {
         Ok(Some(suspects)) => PingOutcome::Suspects(suspects),
         Ok(None) if began.elapsed() < REFUSED_WITHIN => PingOutcome::Refused,
         Ok(None) | Err(_) => PingOutcome::None,

@@ -1,8 +1,8 @@
 //! The task that polls the other nodes for their statuses and reports.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use futures::future::{join, join_all};
+use futures::{StreamExt, future::join, stream::FuturesUnordered};
 use quorate_cluster_config::NodeId;
 use quorate_raft::every;
 use tokio::time::Instant;
@@ -22,7 +22,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// The timeout for a node's response.
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 async fn ask_report(member: &Member, node: NodeId, client: &PeerCalls) {
-    let (requested, context) = (Instant::now(), within(CALL_TIMEOUT));
+    let (requested, context) = (Instant::now(), within(member.detector.extended(CALL_TIMEOUT)));
     let mut vitals = None;
     let (report, listeners, machine) = match client.version {
         ..REPORTS_SINCE => (None, Listeners::new(), None),
@@ -59,29 +59,36 @@ async fn ask_report(member: &Member, node: NodeId, client: &PeerCalls) {
 /// Polls all other nodes for their status and report, twice per second. Stops this node if they report that it was
 /// removed.
 pub(crate) async fn poll_peers(member: Arc<Member>) {
-    let mut ticks = every(INTERVAL);
+    // Each node has one poll in flight, so one that hangs does not delay the polls of the others.
+    let (mut ticks, mut polls, mut polled) = (every(INTERVAL), FuturesUnordered::new(), BTreeSet::new());
     loop {
-        ticks.tick().await;
-        let others = member.directory.nodes().into_iter().filter(|node| *node != member.identity.node);
-        let member = &member;
-        join_all(others.map(|node| async move {
-            let ask = async {
-                let Ok(client) = member.rpc.get(node).await else { return };
-                // Together, so that both share one write and one wake-up.
-                let status = client.status(within(CALL_TIMEOUT), member.peer_statuses.version(node));
-                let take_status = async {
-                    match status.await {
-                        Ok(Ok(response)) => member.peer_statuses.take(node, response),
-                        Ok(Err(_)) => {}
-                        Err(error) => member.rpc.forget_after(&error, node).await,
-                    }
-                };
-                join(ask_report(member, node, &client), take_status).await;
-            };
-            // A node that hangs must not block the polling of the others.
-            drop(tokio::time::timeout(CALL_TIMEOUT, ask).await);
-        }))
-        .await;
+        tokio::select! {
+            biased;
+            Some(node) = polls.next() => drop(polled.remove(&node)),
+            _ = ticks.tick() => {
+                let others = member.directory.nodes().into_iter().filter(|node| *node != member.identity.node);
+                polls.extend(others.filter(|node| polled.insert(*node)).map(|node| poll(&member, node)));
+            }
+        }
         member.stop_if_removed();
     }
+}
+
+async fn poll(member: &Member, node: NodeId) -> NodeId {
+    let timeout = member.detector.extended(CALL_TIMEOUT);
+    let ask = async {
+        let Ok(client) = member.rpc.get(node).await else { return };
+        // Together, so that both share one write and one wake-up.
+        let status = client.status(within(timeout), member.peer_statuses.version(node));
+        let take_status = async {
+            match status.await {
+                Ok(Ok(response)) => member.peer_statuses.take(node, response),
+                Ok(Err(_)) => {}
+                Err(error) => member.rpc.forget_after(&error, node).await,
+            }
+        };
+        join(ask_report(member, node, &client), take_status).await;
+    };
+    drop(tokio::time::timeout(timeout, ask).await);
+    node
 }

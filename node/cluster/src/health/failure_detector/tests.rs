@@ -35,6 +35,20 @@ fn a_silent_node_is_suspected_and_trusted_again_after_some_answers() {
 }
 
 #[test]
+fn an_overloaded_node_waits_longer_for_others_unless_their_process_is_gone() {
+    let suspects = |lateness_ms: &[u64], silence| {
+        let (detector, now) = detector();
+        lateness_ms.iter().flat_map(|ms| [*ms; 50]).for_each(|ms| detector.record_lateness(Duration::from_millis(ms)));
+        (0..REFUSED_PINGS_MIN).for_each(|_| detector.record_outcome(NodeId(3), PingOutcome::Refused, now));
+        detector.update(&nodes(&[2, 3]), now + silence, false);
+        BTreeSet::clone(&detector.suspects())
+    };
+    assert_eq!(suspects(&[100], 3 * SUSPECT_AFTER), nodes(&[3]));
+    assert_eq!(suspects(&[60_000], EXTENSION_MAX * SUSPECT_AFTER), nodes(&[2, 3]));
+    assert_eq!(suspects(&[60_000, 5], SUSPECT_AFTER), nodes(&[2, 3]), "the load has passed");
+}
+
+#[test]
 fn a_node_whose_process_is_gone_is_suspected_sooner() {
     let (detector, now) = detector();
     let soon = now + SUSPECT_REFUSING_AFTER;
