@@ -165,7 +165,7 @@ impl Trouble {
                     Some(Departure::Serving) | None => (
                         match all_have_leaders {
                             true => {
-                                "other nodes lead its partitions; after a restart, it catches up automatically".to_owned()
+                                "other nodes lead its partitions; after a restart, it catches up automatically; `quorate cluster healing status` shows if its replicas will be rebuilt".to_owned()
                             }
                             false => "partitions with a majority on other nodes remain available; the others wait for this node".to_owned(),
                         },

@@ -20,6 +20,8 @@ const AT_ONCE: usize = 32;
 const RECOVERED_AFTER: Duration = Duration::from_secs(30);
 /// The delay after a hold has ended, because the nodes of a rack or a maintenance do not all return at once.
 const AFTER_HOLD: Duration = Duration::from_secs(120);
+/// The time for which the replicas of a damaged node wait for it to start under its new ID. Otherwise the other nodes would get them all.
+const SUCCESSOR_WAIT_MAX: Duration = Duration::from_secs(10);
 /// The kind of the condition of an action that needs an operator.
 pub(super) const HELD: &str = "healing_held";
 
@@ -30,6 +32,7 @@ struct Timers {
     working_for: Duration,
     /// The remaining delay after a hold.
     held_for: Duration,
+    successor_awaited_for: Duration,
 }
 
 /// The state that the metadata leader keeps between decisions. A new leader restarts the waits.
@@ -72,6 +75,8 @@ impl Controller {
         let (state, mut decision, mut has_turn) = (outlook.state, Decision::default(), true);
         self.timers.retain(|node, _| state.node(*node).is_some());
         let successors = state.healing().rejoined.keys().filter_map(|node| state.node(*node));
+        let has_no_room = |node| outlook.vitals.get(&node).is_none_or(|vitals| vitals.room_bytes == 0);
+        let is_successor_starting = successors.clone().any(|row| row.leaving.is_none() && has_no_room(row.id));
         let started = successors
             .filter(|row| row.join_token != 0 && row.leaving.is_none() && outlook.fitness(row.id) != Fitness::Down);
         decision.commands.extend(started.map(|row| MetadataCommand::Heal(HealingChange::Started(row.id))));
@@ -119,6 +124,12 @@ impl Controller {
                 show(wait.is_zero().then_some(kind), not_rebuilt(&why));
             } else if !wait.is_zero() {
                 show(None, format!("unless it recovers, a rebuild of its replicas is due in {} s", wait.as_secs()));
+            } else if cause == RebuildCause::Damaged
+                && is_successor_starting
+                && timers.successor_awaited_for < SUCCESSOR_WAIT_MAX
+            {
+                timers.successor_awaited_for += elapsed;
+                show(None, "its replicas are rebuilt once it has started under its new ID".to_owned());
             } else {
                 let running = state.moves().filter(|row| row.drop.is_some_and(|drop| drop.node == node)).count();
                 let mut changes = match plan(outlook, node, &planned(), avoided) {

@@ -184,6 +184,22 @@ fn a_successor_is_added_once_and_inherits_the_key_and_the_pins() {
 }
 
 #[test]
+fn a_rebuild_waits_briefly_for_the_successor_of_a_damaged_node() {
+    for starts in [true, false] {
+        let mut cluster = Cluster::new(4, 3);
+        let join = Join { token: 9, place: place(), levels: LEVELS };
+        cluster.apply(&MetadataCommand::Heal(HealingChange::Rejoin { old: NodeId(1), join, now_ms: 0 }));
+        cluster.set(1, Fitness::Down);
+        assert_eq!(cluster.run(5), 0);
+        if starts {
+            cluster.set(5, Fitness::Fit);
+        }
+        assert_eq!(cluster.run(if starts { 1 } else { 6 }), 3);
+        assert_eq!(cluster.state.moves().any(|row| row.add.unwrap().node == NodeId(5)), starts);
+    }
+}
+
+#[test]
 fn a_disk_that_fails_during_a_rebuild_becomes_its_cause() {
     let mut cluster = Cluster::new(4, 3);
     for (fitness, cause) in [

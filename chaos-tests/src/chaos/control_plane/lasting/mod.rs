@@ -80,6 +80,10 @@ impl Operator<'_> {
                     outage = self.first_outage() => return Err(format!("during the rebuild: {outage}")),
                 }
                 self.steps.push(format!("full strength after {:.1} s", began.elapsed().as_secs_f64()));
+                // A few replicas may all go to other nodes that are as empty.
+                if victim != old && replicas.len() >= self.members.len() && self.replicas_on(victim).await?.is_empty() {
+                    return Err("the node was not refilled after it had rejoined".to_owned());
+                }
                 self.survive_another_failure(victim).await?;
             }
             Ok::<_, String>(())
