@@ -18,6 +18,8 @@ use crate::{
 
 /// The maximum number of fetches that wait on a node, over all connections. Each takes about half a KiB.
 const PARKED_FETCHES_MAX: u64 = 256 * 1024;
+/// The memory of all fetch sessions of Kafka clients. Further clients fetch without a session.
+const FETCH_SESSION_BYTES_MAX: u64 = 32 << 20;
 
 /// The state that all clients of a node share. It exists before the node has joined a cluster.
 #[derive(Debug)]
@@ -49,6 +51,7 @@ pub struct Broker {
     pub(crate) fetch_bytes: Arc<Budget>,
     /// Slots for fetches that wait for records.
     pub(crate) parked_fetches: Arc<Budget>,
+    pub(crate) fetch_sessions: Arc<Budget>,
 }
 
 impl Broker {
@@ -72,6 +75,7 @@ impl Broker {
             validation_bytes: Budget::new(VALIDATION_BYTES),
             fetch_bytes: Budget::new(limits.fetch_bytes_in_flight),
             parked_fetches: Budget::new(PARKED_FETCHES_MAX),
+            fetch_sessions: Budget::new(FETCH_SESSION_BYTES_MAX),
             cluster,
         })
     }

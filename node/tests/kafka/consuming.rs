@@ -103,7 +103,7 @@ async fn consumers_hear_what_they_can_act_on() {
     request.topics[0].topic_id += 1;
     let found: FetchResponse = client.call(17, &request).await;
     assert_eq!(found.responses[0].partitions[0].error_code, ErrorCode::UNKNOWN_TOPIC_ID);
-    let found: FetchResponse = client.call(17, &FetchRequest { session_id: 5, ..request }).await;
+    let found: FetchResponse = client.call(17, &FetchRequest { session_id: 5, session_epoch: 1, ..request }).await;
     assert_eq!(found.error_code, ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
     server.stop().await;
 }

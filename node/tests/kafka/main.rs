@@ -10,6 +10,7 @@ mod client;
 mod compaction;
 mod connections;
 mod consuming;
+mod fetch_sessions;
 mod group_input;
 mod groups;
 mod key_streams;

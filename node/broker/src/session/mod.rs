@@ -123,6 +123,12 @@ impl ClientSession {
         self.broker.parked_fetches.of(self.origin)
     }
 
+    /// The client's share of the memory for fetch sessions, in bytes.
+    #[must_use]
+    pub fn fetch_session_budget(&self) -> ClientBudget {
+        self.broker.fetch_sessions.of(self.origin)
+    }
+
     /// Counts the records of a fetch response, in the metrics and against the user's quota.
     pub fn count_fetched(&self, bytes: usize) {
         COUNTERS.fetched_bytes.fetch_add(bytes as u64, Relaxed);

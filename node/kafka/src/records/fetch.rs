@@ -29,7 +29,7 @@ use tokio::{
 
 use super::leader_hints::{self, MisdirectedPartition};
 use crate::{
-    session::{Session, close_unauthenticated, names},
+    session::{Session, close_unauthenticated, fetch_session::FetchSession, names},
     wire::{
         EncodedResponse,
         error::KafkaError,
@@ -77,7 +77,16 @@ pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Fram
     request_limits::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
     let max_bytes = session.client.account.fetch_bytes_max(usize::try_from(request.max_bytes).unwrap_or(0));
     request.max_bytes = i32::try_from(max_bytes).unwrap_or(i32::MAX);
-    let mut response = handle(session, member, request).await;
+    let (current, budget) = (session.fetch_session.lock().take(), session.client.fetch_session_budget());
+    let mut response = match FetchSession::expand(current, &mut request, header.version, &budget) {
+        Ok(mut fetch_session) => {
+            let mut response = handle(session, member, request).await;
+            fetch_session.iter_mut().for_each(|fetch_session| fetch_session.reduce(&mut response));
+            *session.fetch_session.lock() = fetch_session;
+            response
+        }
+        Err(error_code) => FetchResponse { error_code, ..FetchResponse::default() },
+    };
     drop(claim);
     if session.client.needs_login() {
         // The cluster began to require authentication while the fetch was waiting, and the records may be newer than
@@ -112,13 +121,8 @@ fn add_leader_hints(session: &Session, response: &mut FetchResponse) {
 }
 
 /// Returns the response once `min_bytes` are available or `max_wait_ms` has elapsed.
-///
-/// Fetch sessions are declined with session id 0, so every request lists all of its partitions.
 async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest) -> FetchResponse {
     let (budget, names, turn) = (&session.client.fetch_budget(), &session.names, session.next_fetch());
-    if request.session_id != 0 {
-        return FetchResponse { error_code: ErrorCode::FETCH_SESSION_ID_NOT_FOUND, ..FetchResponse::default() };
-    }
     let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let until = Instant::now() + max_wait.min(limits::FETCH_WAIT_MAX);
     let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).clamp(1, limits::FETCH_BYTES_MAX);

@@ -1,5 +1,6 @@
 //! The state of one Kafka connection.
 
+pub(crate) mod fetch_session;
 pub(crate) mod names;
 pub(crate) mod operations;
 pub(crate) mod permissions;
@@ -10,6 +11,7 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
+use parking_lot::Mutex;
 use quorate_kafka_protocol::{ApiKey, RequestHeader, Response};
 use quorate_node_broker::{
     access::{KAFKA_LEAVE_MAX, Requirement, leave},
@@ -19,7 +21,7 @@ use quorate_node_cluster::Member;
 use quorate_protocol::ApiError;
 use tokio::time::Instant;
 
-use self::{names::Names, reauthentication::Reauthentication};
+use self::{fetch_session::FetchSession, names::Names, reauthentication::Reauthentication};
 use crate::wire::{EncodedResponse, close_reason::CloseReason, memory::ResponseMemory};
 
 /// The state shared by the requests of one connection.
@@ -32,6 +34,8 @@ pub(super) struct Session {
     pub(crate) client_id: OnceLock<String>,
     /// The number of fetches so far.
     fetches: AtomicUsize,
+    /// Empty while a fetch is running.
+    pub(super) fetch_session: Mutex<Option<FetchSession>>,
     pub(super) reauthentication: Reauthentication,
 }
 
@@ -40,7 +44,8 @@ impl Session {
     pub(crate) fn new(client: ClientSession, expires: Option<Instant>) -> Self {
         let names = Names::of(client.listener.stream().cloned()).with_access(client.access.clone());
         let (memory, reauthentication) = (ResponseMemory(client.memory()), Reauthentication::new(expires));
-        Self { client, names, memory, client_id: OnceLock::new(), fetches: AtomicUsize::new(0), reauthentication }
+        let (client_id, fetches, fetch_session) = Default::default();
+        Self { client, names, memory, client_id, fetches, fetch_session, reauthentication }
     }
 
     pub(super) fn memory(&self) -> &ResponseMemory {
