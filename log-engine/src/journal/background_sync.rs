@@ -49,7 +49,7 @@ impl JournalStatus {
         self.has_failed.store(true, Relaxed);
     }
 
-    pub(super) fn has_failed(&self) -> bool {
+    pub(crate) fn has_failed(&self) -> bool {
         self.has_failed.load(Relaxed)
     }
 

@@ -8,6 +8,7 @@
 //! Each writer thread has its own journal file ([`Journal`]). The file `current` identifies the active files. It is
 //! replaced by a rename, so all of them are activated and deactivated atomically.
 
+mod admission;
 mod background_sync;
 mod contents;
 mod format;
@@ -19,6 +20,7 @@ mod rounds;
 mod sizes;
 mod unreplayed;
 
+pub(crate) use admission::Admission;
 pub(crate) use background_sync::JournalStatus;
 pub use recover::{JournalRecovery, recover_journal};
 pub(crate) use rounds::{Journal, Piece};
@@ -73,7 +75,7 @@ pub struct JournalOptions {
     /// Smaller writes always use the journal. Those of up to eight times this size use it if the disk syncs slowly.
     pub small_write_bytes: u64,
     /// The minimum time between the starts of two rounds, so that each round serves more logs. It does not apply while
-    /// only one or two logs are writing.
+    /// only one or two logs are writing. If syncs take at least this long, the next round is written during each of them.
     pub round_interval: Duration,
     /// Writes that have been in the journal for this long (at most twice as long) are synced in their segments even if
     /// the region is not full, so that startup never depends on old rounds.

@@ -6,7 +6,6 @@ mod replace;
 use std::{
     collections::HashSet,
     io::{self, IoSlice},
-    os::unix::ffi::OsStrExt,
     path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, Instant},
@@ -16,7 +15,7 @@ use bytes::Bytes;
 use quorate_record::crc32c;
 
 use super::{
-    JournalOptions, WriteSizes, at,
+    Admission, JournalOptions, WriteSizes, at,
     background_sync::{BackgroundSync, DirtySegment, JournalStatus, PendingRounds},
     format::{PAGE, PIECE_HEAD_SIZE, PieceHead, ROUND_HEAD_SIZE, RoundHead, encode_file_head},
     recent_logs::RecentLogs,
@@ -42,14 +41,11 @@ pub(crate) struct Piece<'a> {
 /// The journal file of one writer thread.
 #[derive(Debug)]
 pub(crate) struct Journal {
-    vfs: Arc<dyn Vfs>,
-    /// The directory to which the paths of the logs are relative.
-    root: PathBuf,
+    admission: Admission,
     path: PathBuf,
     file: Arc<dyn VfsFile>,
     salt: u64,
     region_bytes: u64,
-    sizes: WriteSizes,
     /// For each region, the number of the last round in it; 0 if there is none.
     regions: Vec<u64>,
     /// The region that is being filled, and how many have been begun so far.
@@ -95,14 +91,18 @@ impl Journal {
     pub(super) fn create(options: &JournalOptions, path: PathBuf, salt: u64) -> io::Result<Self> {
         let file = create_file(&*options.vfs, &path, salt)?;
         let regions = options.regions.max(2);
+        let background_sync = BackgroundSync::start(options)?;
         Ok(Self {
-            vfs: options.vfs.clone(),
-            root: options.directory.parent().unwrap_or(&options.directory).to_owned(),
+            admission: Admission {
+                vfs: options.vfs.clone(),
+                root: options.directory.parent().unwrap_or(&options.directory).to_owned(),
+                sizes: WriteSizes { small_below: options.small_write_bytes },
+                status: background_sync.status().clone(),
+            },
             path,
             file,
             salt,
             region_bytes: options.region_bytes.next_multiple_of(PAGE).max(2 * PAGE),
-            sizes: WriteSizes { small_below: options.small_write_bytes },
             regions: vec![0; regions],
             region: 0,
             turn: 1,
@@ -113,7 +113,7 @@ impl Journal {
             handed: 0,
             written_to: PAGE,
             touched: Vec::new(),
-            background_sync: BackgroundSync::start(options)?,
+            background_sync,
             handed_at: Instant::now(),
             recent_logs: RecentLogs::default(),
             round_interval: options.round_interval,
@@ -128,17 +128,16 @@ impl Journal {
         self.background_sync.status()
     }
 
-    pub(crate) fn sizes(&self) -> WriteSizes {
-        self.sizes
+    pub(crate) fn admission(&self) -> &Admission {
+        &self.admission
     }
 
-    /// Returns true if this log's writes may use the journal.
-    pub(crate) fn serves(&self, log: &Shared) -> bool {
-        self.log_path(log).is_some()
+    pub(crate) fn round_interval(&self) -> Duration {
+        self.round_interval
     }
 
     /// Returns true if the journal accepts no more writes because a write or sync of its own file has failed.
-    pub(crate) fn has_failed(&self) -> bool {
+    fn has_failed(&self) -> bool {
         self.status().has_failed()
     }
 
@@ -197,12 +196,7 @@ impl Journal {
 
     /// Returns the size of a piece within a round.
     fn size(&self, piece: &Piece<'_>) -> u64 {
-        (PIECE_HEAD_SIZE + self.log_path(piece.log).unwrap_or_default().len()) as u64 + piece.bytes
-    }
-
-    fn log_path<'a>(&self, log: &'a Shared) -> Option<&'a [u8]> {
-        let relative = || log.directory.strip_prefix(&self.root).ok().filter(|_| Arc::ptr_eq(&self.vfs, &log.vfs));
-        log.path_in_journal.get_or_init(|| Some(relative()?.as_os_str().as_bytes().into())).as_deref()
+        (PIECE_HEAD_SIZE + self.admission.log_path(piece.log).unwrap_or_default().len()) as u64 + piece.bytes
     }
 
     /// The last page of the region, which is kept for an empty round. The first page of the file holds its head.
@@ -281,7 +275,7 @@ impl Journal {
     }
 
     fn put_piece(&self, piece: &Piece<'_>, body: &mut Vec<u8>) {
-        let path = self.log_path(piece.log).unwrap_or_default();
+        let path = self.admission.log_path(piece.log).unwrap_or_default();
         let head = PieceHead {
             segment: piece.file.number,
             position: piece.position,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::roll::Roll;
-use crate::{LogFailure, segment_file::SegmentFile, shared::Shared};
+use crate::{LogFailure, journal::Journal, segment_file::SegmentFile, shared::Shared};
 
 /// Called once, by a thread of the engine, when the bytes are on stable storage or when that has failed. Must not block.
 pub type Completion = Box<dyn FnOnce(Result<(), LogFailure>) + Send>;
@@ -23,6 +23,8 @@ pub(crate) enum Job {
     Resume(u64),
     /// A roll must be repeated, because the process has reached its open file limit.
     Stalled(Box<Roll>),
+    /// Another thread has committed a round, and returns the journal.
+    Committed(Box<Journal>),
     /// Replace the journal file of this thread with an empty one.
     ReplaceJournal,
     /// Close the journal of this thread. The callback receives true if all segments were synced.

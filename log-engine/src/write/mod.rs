@@ -1,6 +1,7 @@
 //! The write path of open logs: the writer threads append, pools sync and roll segments, and the maintenance thread does the rest.
 
 mod active_file;
+mod commit;
 mod counters;
 mod dirty;
 mod job;

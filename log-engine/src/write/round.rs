@@ -1,19 +1,22 @@
 //! The rounds of a writer thread (group commit).
 //!
 //! A round combines the queued writes of each log, and writes them to its segment. Some become durable with one sync of the
-//! [journal](crate::journal), the others with [concurrent syncs](super::syncs) of their segments. The thread waits only for the
-//! journal: while a log syncs or rolls its segment, its jobs stay in its backlog, and the other logs continue.
+//! [journal](crate::journal), the others with [concurrent syncs](super::syncs) of their segments. While a log syncs or rolls its
+//! segment, its jobs stay in its backlog, and the other logs continue. On a slow disk that also holds for the journal's sync, which then
+//! runs on another thread. On a fast one, the two wake-ups would cost more than the wait.
 //!
-//! *Invariant:* a write enters the journal only after all earlier writes of its log are durable. Otherwise a recovery could cut the
-//! log before it, and a later replay would overwrite the entries that have taken its place.
+//! *Invariant:* a write enters the journal only if all earlier writes of its log are durable, or in the same round.
+//! Otherwise a recovery could cut the log before it, and a later replay would overwrite the entries that have taken its place.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
+    mem::take,
     sync::{Arc, atomic::Ordering::Relaxed},
     time::{Duration, Instant},
 };
 
 use super::{
+    commit::Commit,
     counters::Counters,
     dirty::Dirty,
     job::Job,
@@ -24,7 +27,7 @@ use super::{
 };
 use crate::{
     Shortage,
-    journal::{Journal, WriteSizes},
+    journal::{Admission, Journal, WriteSizes},
     shared::Shared,
 };
 
@@ -46,9 +49,12 @@ type Backlog = VecDeque<Step>;
 /// The state of a writer thread. Logs are identified by [`Shared::id`].
 pub(super) struct Writer {
     queue: Arc<Queue>,
-    journal: Option<Journal>,
+    admission: Option<Admission>,
+    /// `None` also while another thread commits a round.
+    journal: Option<Box<Journal>>,
     syncs: Arc<Syncs>,
     rolls: Arc<Pool>,
+    commits: Arc<Pool>,
     counters: Arc<Counters>,
     /// The logs of the next round.
     ready: BTreeMap<u64, Backlog>,
@@ -57,27 +63,43 @@ pub(super) struct Writer {
     /// Those that wait for a file descriptor, and the times of their next attempts.
     stalled: BTreeSet<u64>,
     retries: VecDeque<(Instant, Box<Roll>)>,
-}
-
-/// The work that a round has for the journal.
-#[derive(Default)]
-struct Round {
-    writes: Vec<Dirty>,
-    closed: Vec<Arc<Shared>>,
+    /// The work for the journal's next sync.
+    next: Commit,
+    /// The logs that are in the commit on another thread, and those that have joined `next` during it.
+    committing: BTreeSet<u64>,
+    joined: BTreeSet<u64>,
 }
 
 impl Writer {
     pub(super) fn new(queue: Arc<Queue>, journal: Option<Journal>, syncs: Arc<Syncs>, counters: Arc<Counters>) -> Self {
-        let (rolls, (ready, waiting, stalled, retries)) = (Pool::new("log-roll", ROLLS_MAX), Default::default());
-        Self { queue, journal, syncs, rolls, counters, ready, waiting, stalled, retries }
+        let (admission, journal) = journal.map(|journal| (journal.admission().clone(), Box::new(journal))).unzip();
+        let (rolls, commits) = (Pool::new("log-roll", ROLLS_MAX), Pool::new("log-commit", 1));
+        let (ready, waiting, stalled, retries, next, committing, joined) = Default::default();
+        Self {
+            queue,
+            admission,
+            journal,
+            syncs,
+            rolls,
+            commits,
+            counters,
+            ready,
+            waiting,
+            stalled,
+            retries,
+            next,
+            committing,
+            joined,
+        }
     }
 
     pub(super) fn run(mut self) {
         let _guard = AbortOnPanic;
         // `is_settled` is true if all segments were synced when the journal was closed.
         let (mut begin, mut is_settled, mut is_stopping) = (None, true, false);
-        while !(is_stopping && self.ready.is_empty() && self.waiting.is_empty()) {
-            let (jobs, mut ended) = (self.queue.drain(self.pause(), begin), Vec::new());
+        let (mut is_replacing, mut ended) = (false, Vec::new());
+        while !(is_stopping && self.ready.is_empty() && self.waiting.is_empty() && self.committing.is_empty()) {
+            let jobs = self.queue.drain(self.pause(), begin.take());
             let began = Instant::now();
             for job in jobs {
                 match job {
@@ -94,7 +116,11 @@ impl Writer {
                     Job::Close(log) => self.backlog(log.id).push_back(Step::Close(log)),
                     Job::Resume(log) => self.resume(log),
                     Job::Stalled(roll) => self.stall(roll, is_stopping),
-                    Job::ReplaceJournal => self.journal.iter_mut().for_each(Journal::begin_replacement),
+                    Job::Committed(journal) => {
+                        self.journal = Some(journal);
+                        (&take(&mut self.committing) | &self.joined).into_iter().for_each(|log| self.resume(log));
+                    }
+                    Job::ReplaceJournal => is_replacing = true,
                     Job::EndJournal(done) => ended.push(done),
                     Job::Stop => is_stopping = true,
                 }
@@ -102,15 +128,17 @@ impl Writer {
             while let Some((_, roll)) = self.retries.pop_front_if(|(due, _)| *due <= began) {
                 self.start_roll(roll);
             }
-            let mut round = Round::default();
-            std::mem::take(&mut self.ready)
-                .into_iter()
-                .for_each(|(log, backlog)| self.advance(log, backlog, &mut round));
-            let is_journaled = !round.writes.is_empty();
-            self.commit(round);
-            begin = self.journal.as_ref().filter(|_| is_journaled).map(|journal| journal.next_round(began));
-            for done in ended {
-                is_settled &= self.journal.take().is_none_or(Journal::finish);
+            take(&mut self.ready).into_iter().for_each(|(log, backlog)| self.advance(log, backlog));
+            if !self.committing.is_empty() {
+                continue;
+            }
+            if take(&mut is_replacing) {
+                self.journal.iter_mut().for_each(|journal| journal.begin_replacement());
+            }
+            begin = self.commit(began, ended.is_empty());
+            for done in ended.drain(..) {
+                self.admission = None;
+                is_settled &= self.journal.take().is_none_or(|journal| journal.finish());
                 done(is_settled);
             }
         }
@@ -122,7 +150,7 @@ impl Writer {
             return Some(Duration::ZERO);
         }
         let retry = self.retries.front().map(|(due, _)| due.saturating_duration_since(Instant::now()));
-        retry.into_iter().chain(self.journal.as_ref().and_then(Journal::pause)).min()
+        retry.into_iter().chain(self.journal.as_deref().and_then(Journal::pause)).min()
     }
 
     fn backlog(&mut self, log: u64) -> &mut Backlog {
@@ -148,17 +176,34 @@ impl Writer {
     }
 
     fn start_roll(&self, roll: Box<Roll>) {
-        if let Some(journal) = self.journal.as_ref().filter(|_| !roll.dropped.is_empty()) {
-            journal.status().contents().note_truncation(&roll.log.directory);
+        if let Some(journal) = self.admission.as_ref().filter(|_| !roll.dropped.is_empty()) {
+            journal.status.contents().note_truncation(&roll.log.directory);
         }
         let (log, queue, counters) = (roll.log.id, self.queue.clone(), self.counters.clone());
         self.rolls.spawn(move || queue.push(roll.run(&counters).map_or(Job::Resume(log), Job::Stalled)));
     }
 
     /// Takes the next step of a log, unless it has to wait for the log's sync.
-    fn advance(&mut self, log: u64, mut backlog: Backlog, round: &mut Round) {
+    fn advance(&mut self, log: u64, mut backlog: Backlog) {
         let Some(step) = backlog.pop_front() else { return };
-        let sizes = self.journal.as_ref().map_or_else(WriteSizes::default, Journal::sizes);
+        // A roll has to sync the segment anyway.
+        let may_use_journal = !matches!(backlog.front(), Some(Step::Roll(_)));
+        if self.committing.contains(&log) || self.joined.contains(&log) {
+            match step {
+                // Just before its commit, a log adds the writes that have arrived since it joined.
+                Step::Write(write) if self.committing.is_empty() && may_use_journal && self.prefers_journal(&write) => {
+                    match write.write(true, &self.counters) {
+                        Ok(()) => self.next.writes.push(write),
+                        // The log is poisoned, so this write fails again after the earlier one has completed.
+                        Err(_) => backlog.push_front(Step::Write(write)),
+                    }
+                }
+                step => backlog.push_front(step),
+            }
+            self.waiting.insert(log, backlog);
+            return;
+        }
+        let sizes = self.admission.as_ref().map_or_else(WriteSizes::default, |journal| journal.sizes);
         // Smaller writes gain more from being combined, and from returning to the journal, than from being written early.
         let may_overlap = matches!(&step, Step::Write(write) if sizes.is_large(write.bytes()));
         if !may_overlap && self.syncs.resume_later(log, &self.queue) {
@@ -168,10 +213,9 @@ impl Writer {
         }
         match step {
             Step::Write(write) => {
-                // A roll has to sync the segment anyway.
-                let is_journaled = !matches!(backlog.front(), Some(Step::Roll(_))) && self.prefers_journal(&write);
+                let is_journaled = may_use_journal && self.prefers_journal(&write);
                 match write.write(is_journaled, &self.counters) {
-                    Ok(()) if is_journaled => round.writes.push(write),
+                    Ok(()) if is_journaled => self.join(log).writes.push(write),
                     _ => self.syncs.add(write),
                 }
             }
@@ -180,36 +224,45 @@ impl Writer {
                 return self.start_roll(roll);
             }
             Step::Barrier(done) => done(),
-            Step::Close(log) => round.closed.push(log),
+            Step::Close(closed) => self.join(log).closed.push(closed),
         }
         if !backlog.is_empty() {
             self.ready.insert(log, backlog);
         }
     }
 
+    fn join(&mut self, log: u64) -> &mut Commit {
+        if !self.committing.is_empty() {
+            self.joined.insert(log);
+        }
+        &mut self.next
+    }
+
     fn prefers_journal(&self, write: &Dirty) -> bool {
-        let Some(journal) = self.journal.as_ref().filter(|journal| journal.serves(&write.log)) else { return false };
-        let suits = journal.sizes().suits_journal(write.bytes(), self.counters.sync_latency(), || self.syncs.count());
-        if suits && journal.has_failed() {
+        let Some(journal) = self.admission.as_ref().filter(|journal| journal.serves(&write.log)) else { return false };
+        let suits = journal.sizes.suits_journal(write.bytes(), self.counters.sync_latency(), || self.syncs.count());
+        if suits && journal.status.has_failed() {
             self.counters.count_journal_misses(1);
             return false;
         }
         suits
     }
 
-    /// Makes the writes durable in the journal. Those for which it has no space sync their segments.
-    fn commit(&mut self, Round { mut writes, closed }: Round) {
-        let Some(journal) = &mut self.journal else { return };
-        while !writes.is_empty() {
-            let count = journal.write(&Vec::from_iter(writes.iter().map(Dirty::piece)), &self.counters);
-            if count == 0 {
-                self.counters.count_journal_misses(writes.len());
-                writes.drain(..).for_each(|write| self.syncs.add(write));
-            }
-            writes.drain(..count).for_each(|write| write.finish(&Ok(())));
+    /// Commits the round that `began`, or has another thread do so. Returns the earliest start of the next one.
+    fn commit(&mut self, began: Instant, may_delegate: bool) -> Option<Instant> {
+        let (commit, joined) = (take(&mut self.next), take(&mut self.joined));
+        let (has_writes, mut journal) = (!commit.writes.is_empty(), self.journal.take()?);
+        if has_writes && may_delegate && self.counters.sync_latency() >= journal.round_interval() {
+            self.committing = commit.logs().collect();
+            let (queue, syncs, counters) = (self.queue.clone(), self.syncs.clone(), self.counters.clone());
+            self.commits.spawn(move || {
+                commit.run(&mut journal, &syncs, &counters);
+                queue.push(Job::Committed(journal));
+            });
+            return None;
         }
-        journal.settle_closed(&closed);
-        journal.settle_old(&self.counters);
-        journal.finish_replacement();
+        commit.run(&mut journal, &self.syncs, &self.counters);
+        joined.into_iter().for_each(|log| self.resume(log));
+        Some(self.journal.insert(journal).next_round(began)).filter(|_| has_writes)
     }
 }

@@ -56,10 +56,10 @@ impl Journal {
     }
 
     fn replace_file(&mut self) -> io::Result<()> {
-        let (vfs, new, salt) = (self.vfs.clone(), unfinished(&self.path), random());
+        let (vfs, new, salt) = (self.admission.vfs.clone(), unfinished(&self.path), random());
         remove_if_present(&*vfs, &new).map_err(at(&new))?;
         let file = create_file(&*vfs, &new, salt)?;
-        let directory = self.path.parent().unwrap_or(&self.root);
+        let directory = self.path.parent().unwrap_or(&self.admission.root);
         if let Err(error) = vfs.rename(&new, &self.path).and_then(|()| vfs.sync_directory(directory)) {
             // The next startup may find either file, so neither may get further rounds.
             self.fail(&error);

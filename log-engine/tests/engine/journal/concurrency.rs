@@ -57,3 +57,26 @@ fn a_roll_delays_only_its_own_log() {
     wait(&after).unwrap();
     assert_eq!(node.restart().lengths(), [2, 2]);
 }
+
+#[test]
+fn other_logs_write_while_the_journal_syncs_and_each_log_keeps_its_order() {
+    let node = Node::new(4);
+    let written = || node.engine.stats().writers.bytes;
+    node.disk.close_syncs();
+    let mut done = vec![node.append(0, "first")];
+    node.disk.wait_for_sync();
+    for log in [1, 3] {
+        let before = written();
+        done.push(node.append(log, "second"));
+        until("the next round is written to its segment", || written() > before);
+    }
+    done.push(node.append(3, "third"));
+    done.extend((0..3).map(|log| node.append(log, &large())));
+    until("a segment syncs", || node.syncs() >= 2);
+    assert!(written() < 2 * 150_000, "the other two wait for their writes in the journal");
+    assert!(!node.journal_holds("second"), "only the newest round may be torn");
+    assert!(done.iter().all(|done| done.try_recv().is_err()), "nothing is acknowledged unsynced");
+    node.disk.open_gates();
+    done.iter().for_each(|done| wait(done).unwrap());
+    assert_eq!(node.restart().lengths(), [2, 2, 1, 2]);
+}
