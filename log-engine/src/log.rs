@@ -360,7 +360,7 @@ impl Log {
     /// Rereads all durable entries at full speed. Damage is counted in the report and added to [`Log::holes`]. Blocks.
     #[must_use]
     pub fn scrub(&self) -> ScrubReport {
-        scrub::scrub(&self.shared, &mut |_| true).unwrap_or_default()
+        scrub::scrub(&self.shared, std::time::Duration::ZERO, &mut |_| true).unwrap_or_default()
     }
 
     /// Calls `done` once all writes queued so far are done.

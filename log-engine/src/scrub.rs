@@ -19,6 +19,9 @@ use parking_lot::{Condvar, Mutex};
 
 /// Bytes read between two checks of the rate.
 const CHUNK: u64 = 1 << 20;
+/// A segment that is younger than this fraction of the interval waits for the next pass. A scrub would evict it from the page cache
+/// while consumers still need it.
+const YOUNG_DIVISOR: u32 = 24;
 
 /// The configuration of the scrubber.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,7 +109,9 @@ fn run(options: ScrubOptions, logs: &OpenLogs, counters: &ScrubCounters, budget:
         let mut pace = Pace { bytes_per_second: options.bytes_per_second.max(1), due: begun, budget, stop };
         for log in logs.all() {
             let Some(log) = log.upgrade() else { continue };
-            let Some(report) = scrub(&log, &mut |bytes| pace.read(bytes)) else { return };
+            let Some(report) = scrub(&log, options.interval / YOUNG_DIVISOR, &mut |bytes| pace.read(bytes)) else {
+                return;
+            };
             counters.bytes.fetch_add(report.bytes, Relaxed);
             counters.damages.fetch_add(report.damages, Relaxed);
         }
@@ -134,13 +139,16 @@ impl Pace<'_> {
     }
 }
 
-/// Reads all durable entries of a log and reports damage to it. Calls `pace` with the number of bytes after each read;
-/// stops and returns `None` if `pace` returns false.
-pub(crate) fn scrub(log: &Shared, pace: &mut dyn FnMut(u64) -> bool) -> Option<ScrubReport> {
+/// Reads the durable entries of all segments that are at least `age_min` old, and reports damage to the log. Calls `pace` with the
+/// number of bytes after each read; stops and returns `None` if `pace` returns false.
+pub(crate) fn scrub(log: &Shared, age_min: Duration, pace: &mut dyn FnMut(u64) -> bool) -> Option<ScrubReport> {
     let mut report = ScrubReport::default();
     // Look up the next segment each time: the log may be trimmed or truncated during the scrub.
     let mut next = 0;
     while let Some((stretch, index)) = next_finished(log, next).or_else(|| durable_part(log, next)) {
+        if stretch.file.created.get().is_some_and(|created| created.elapsed() < age_min) {
+            break;
+        }
         next = stretch.extent.number + 1;
         let mut found = damages(log, &stretch, index, &mut |bytes| {
             report.bytes += bytes;

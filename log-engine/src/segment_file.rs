@@ -5,12 +5,13 @@ use std::{
     ops::Range,
     path::{Path, PathBuf},
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{
             AtomicBool, AtomicU64,
             Ordering::{AcqRel, Acquire, Relaxed, Release},
         },
     },
+    time::Instant,
 };
 
 use crate::{VfsFile, format::FileKind, read::RecordTimes, write::ActiveFile};
@@ -22,6 +23,8 @@ use parking_lot::Mutex;
 pub(crate) struct SegmentFile {
     pub(crate) number: u64,
     pub(crate) path: PathBuf,
+    /// Set if the file was created since its log was opened.
+    pub(crate) created: OnceLock<Instant>,
     writing: Mutex<Option<Arc<ActiveFile>>>,
     /// The byte position up to which the file's blocks are written, with frames or zeros.
     written_to: AtomicU64,
@@ -63,6 +66,7 @@ impl SegmentFile {
         Arc::new(Self {
             number,
             path,
+            created: OnceLock::new(),
             writing: Mutex::new(None),
             written_to: AtomicU64::new(0),
             end: AtomicU64::new(0),

@@ -191,6 +191,7 @@ impl State {
         };
         let (bytes, checksum) = header.encode();
         let file = SegmentFile::planned(&self.directory, number);
+        file.created.get_or_init(std::time::Instant::now);
         let extent = extent_of(&header, checksum);
         self.segments.push(Segment { file: file.clone(), extent, checkpointed: false });
         self.index = SparseIndex::default();

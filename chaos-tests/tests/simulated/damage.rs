@@ -20,7 +20,12 @@ struct Orders {
 
 impl Orders {
     async fn start() -> Self {
-        let cluster = Cluster::start_with(NodeKind::Simulated, 3, &[("QUORATE_LOG__TAIL_CACHE_BYTES", "4MiB")]).await;
+        Self::scrubbed_every("10min").await
+    }
+
+    async fn scrubbed_every(interval: &str) -> Self {
+        let settings = [("QUORATE_LOG__TAIL_CACHE_BYTES", "4MiB"), ("QUORATE_LOG__SCRUB_INTERVAL", interval)];
+        let cluster = Cluster::start_with(NodeKind::Simulated, 3, &settings).await;
         let (client, topic) = (cluster.client().await, TopicName::parse("orders").unwrap());
         let config = TopicConfig { partitions: 1, segment_bytes: MIB as u64, ..TopicConfig::default() };
         create_topic(&client, &topic, config).await.unwrap();
@@ -150,4 +155,24 @@ async fn the_damaged_state_of_a_coordinator_is_found_and_repaired() {
     orders.cluster.nodes[leader].start();
     wait_until_healthy(&client).await;
     assert!(format!("{:?}", client.group(&group).await.unwrap()).contains("offset: 32"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_scrubber_skips_young_segments_but_none_from_before_a_restart() {
+    if is_real_time() {
+        return;
+    }
+    let mut orders = Orders::scrubbed_every("1day").await;
+    orders.fill().await;
+    orders.assert_whole().await;
+    let partition = orders.partition().await;
+    let (young, restarted) = (orders.segments(&partition, 0), orders.segments(&partition, 1));
+    orders.cluster.nodes[1].stop().await;
+    orders.cluster.nodes[1].start();
+    let evicted =
+        |index: usize, segments: &[PathBuf]| orders.cluster.nodes[index].disk().unwrap().bytes_given_up(&segments[0]);
+    let before = (evicted(0, &young), evicted(1, &restarted));
+    let is_scrubbed = async || (evicted(1, &restarted) > before.1).then_some(()).ok_or_else(String::new);
+    until("the restarted node, whose pass is the later one, has read it", 2 * WITHIN, is_scrubbed).await;
+    assert_eq!(evicted(0, &young), before.0);
 }

@@ -335,6 +335,7 @@ fn create(vfs: &dyn Vfs, directory: &Path, options: &LogOptions) -> Result<Segme
     };
     let (bytes, checksum) = header.encode();
     let file = SegmentFile::planned(directory, 0);
+    file.created.get_or_init(std::time::Instant::now);
     let handle = create_first(vfs, directory, &bytes).map_err(at(&file.path))?;
     file.begin(handle, bytes.len() as u64);
     Ok(Segment { file, extent: extent_of(&header, checksum), checkpointed: false })
