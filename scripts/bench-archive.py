@@ -23,7 +23,7 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
@@ -125,12 +125,14 @@ def fill_tiered(cluster: Cluster, mebibytes: int) -> None:
     cluster.call("archive now")
 
 
-def tail_reads(cluster: Cluster) -> float:
-    """Returns the p99 of the time from a record's timestamp until a consumer has it."""
+def tail_reads(cluster: Cluster, start_other_load: Callable[[], None]) -> float:
+    """Returns the p99 of the time from a record's timestamp until a consumer has it, after a warm-up of one second."""
     follow = [cluster.nodes.quorate, "consume", "tail", "--from", "last", "--follow", "--output", "json"]
     with subprocess.Popen(follow, env=cluster.nodes.environment, stdout=subprocess.PIPE) as consumer:
-        writer = threading.Timer(0.3, cluster.call, ["bench latency --topic tail --rate 200 --seconds 4 --size 100"])
+        writer = threading.Timer(0.3, cluster.call, ["bench latency --topic tail --rate 200 --seconds 5 --size 100"])
         writer.start()
+        list(itertools.islice(consumer.stdout or [], 200))
+        start_other_load()
         delays = [time.time() * 1e3 - json.loads(line)["timestamp_ms"] for line in itertools.islice(consumer.stdout or [], 800)]
         writer.join()
         consumer.kill()
@@ -152,10 +154,9 @@ def replay(programs: Path, weed: Path, work: Path, stack: ExitStack) -> Figures:
         run(*store.curl(), "--fail", "--parallel", "--parallel-immediate", "--parallel-max", "8", *download)
         yield "parallel download, MB/s", size / 1e6 / (time.monotonic() - began)
         yield "cold replay, MB/s", cluster.call("bench consume --topic events --raw")["mb_per_s"]
-        yield "p99 of tail reads, ms", tail_reads(cluster)
+        yield "p99 of tail reads, ms", tail_reads(cluster, lambda: None)
         cold = threading.Thread(target=cluster.call, args=["bench consume --topic events --raw"])
-        cold.start()
-        yield "p99 of tail reads beside a replay, ms", tail_reads(cluster)
+        yield "p99 of tail reads beside a replay, ms", tail_reads(cluster, cold.start)
         cold.join()
     yield "MB of a tail", max(cluster.log_bytes("events")) / 1e6
     cluster.local("add")

@@ -14,7 +14,7 @@ use quorate_cluster_config::PartitionId;
 use quorate_log_engine::Frame;
 use serde::{Deserialize, Serialize};
 
-use crate::{Archive, ArchiveError, ChunkName, ChunkRef, Hash, Position, Times};
+use crate::{Archive, ArchiveError, ChunkName, ChunkRef, Hash, Pace, Position, Times};
 
 pub(crate) const CHUNKS: &str = "chunks";
 /// The size at which a block ends. Readers download and cache single blocks.
@@ -76,32 +76,35 @@ impl Header {
 }
 
 impl Chunk {
-    fn encode(self, serial: u64) -> Result<(Bytes, ChunkRef), &'static str> {
+    fn encode(self, serial: u64, pace: &Pace) -> Result<(Bytes, ChunkRef), &'static str> {
         let size = self.entries.iter().map(|entry| 1 + entry.wire_size()).sum::<usize>();
-        let mut body = Vec::with_capacity(size + self.checkpoint.as_ref().map_or(0, Bytes::len) + size / 4_096 + 1_024);
+        // The header is known last. Inserting it would move the whole body.
+        let header_max = size / 4_096 + 1_024;
+        let mut object = Vec::with_capacity(header_max + size + self.checkpoint.as_ref().map_or(0, Bytes::len));
+        object.resize(header_max, 0);
         let checkpoint = self.checkpoint.map(|state| {
-            body.extend_from_slice(&state);
-            Part::of(&body, 0)
+            object.extend_from_slice(&state);
+            Part::of(&state, 0)
         });
         let (mut blocks, mut start, mut rest) = (Vec::new(), self.start, &self.entries[..]);
         while !rest.is_empty() {
-            let (position, mut count, mut size) = (body.len(), 0, 0);
+            let (position, mut count, mut size) = (object.len() - header_max, 0, 0);
             while count < rest.len() && size < BLOCK_BYTES {
                 (count, size) = (count + 1, size + rest[count].wire_size());
             }
             let (of_block, later) = rest.split_at(count);
-            put_entries(of_block, &mut body);
+            put_entries(of_block, &mut object);
             let (end, times) = (start.after(of_block), Times::max(of_block.iter().map(Times::of)));
-            blocks.push(Block { start, end, times, part: Part::of(&body, position) });
+            blocks.push(Block { start, end, times, part: Part::of(&object[header_max..], position) });
             (start, rest) = (end, later);
-            // A whole chunk takes several time slices, for which appends would wait if all CPUs are busy.
-            std::thread::yield_now();
+            pace.pause(size);
         }
         let header = Header { serial, previous: self.previous, start: self.start, checkpoint, blocks };
         let (sealed, hash) = seal(&header)?;
         let name = header.name(sealed.len(), hash);
-        body.splice(..0, sealed);
-        Ok((body.into(), ChunkRef { name, hash }))
+        let unused = header_max.saturating_sub(sealed.len());
+        object.splice(unused..header_max, sealed);
+        Ok((Bytes::from(object).slice(unused..), ChunkRef { name, hash }))
     }
 
     fn decode(mut body: Bytes, name: ChunkName, expected: Option<Hash>) -> Result<(Self, Hash), &'static str> {
@@ -140,7 +143,8 @@ impl Archive {
     /// # Errors
     /// If the store fails.
     pub async fn put_chunk(&self, partition: PartitionId, serial: u64, chunk: Chunk) -> Result<ChunkRef, ArchiveError> {
-        let (bytes, chunk) = self.compute(CHUNKS, move || chunk.encode(serial)).await?;
+        let pace = self.pace.clone();
+        let (bytes, chunk) = self.compute(CHUNKS, move || chunk.encode(serial, &pace)).await?;
         self.put(&self.stored(partition, chunk.name).path(), bytes).await?;
         Ok(chunk)
     }

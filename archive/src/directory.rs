@@ -13,7 +13,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use tokio::sync::Semaphore;
 
-use crate::{MARKER, OBJECT_BYTES_MAX, Store};
+use crate::{MARKER, OBJECT_BYTES_MAX, Pace, Store};
 
 /// The number of threads that a file system which hangs can block.
 const THREADS_MAX: usize = 32;
@@ -57,6 +57,10 @@ impl Directory {
 
 impl Store for Directory {
     fn put(&self, name: String, data: Bytes) -> BoxFuture<'_, io::Result<()>> {
+        self.put_paced(name, data, Pace::default())
+    }
+
+    fn put_paced(&self, name: String, data: Bytes, pace: Pace) -> BoxFuture<'_, io::Result<()>> {
         self.run(name, move |cluster, path| {
             if path.ends_with(MARKER) {
                 DirBuilder::new().recursive(true).mode(0o700).create(cluster)?;
@@ -72,8 +76,10 @@ impl Store for Directory {
             }
             let unfinished = path.with_added_extension(&UNFINISHED[1..]);
             let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&unfinished)?;
-            let written =
-                data.chunks(SYNC_BYTES).try_for_each(|part| file.write_all(part).and_then(|()| sync_and_evict(&file)));
+            let written = data.chunks(SYNC_BYTES).try_for_each(|part| {
+                pace.pause(part.len());
+                file.write_all(part).and_then(|()| sync_and_evict(&file))
+            });
             written.and_then(|()| fs::rename(&unfinished, path)).inspect_err(|_| drop(fs::remove_file(&unfinished)))?;
             sync_parent(path)
         })

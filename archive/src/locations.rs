@@ -47,13 +47,13 @@ impl Archives {
     /// Returns the archive of a cluster at `archive.url`.
     #[must_use]
     pub fn own(&self, cluster: ClusterId) -> Option<Archive> {
-        Some(Archive { location: self.own.clone()?, cluster })
+        Some(Archive::new(self.own.clone()?, cluster))
     }
 
     /// Returns the archive of a cluster at `archive.restore_from`.
     #[must_use]
     pub fn source(&self, cluster: ClusterId) -> Option<Archive> {
-        Some(Archive { location: self.source.as_ref()?.0.clone(), cluster })
+        Some(Archive::new(self.source.as_ref()?.0.clone(), cluster))
     }
 
     /// Returns all archives that `archive.restore_from` selects.
@@ -66,7 +66,7 @@ impl Archives {
         let listed = location.list("", "").await?;
         let clusters =
             listed.iter().filter_map(|name| cluster_named(name)).filter(|id| named.is_none_or(|named| named == *id));
-        let found: Vec<_> = clusters.map(|cluster| Archive { location: location.clone(), cluster }).collect();
+        let found: Vec<_> = clusters.map(|cluster| Archive::new(location.clone(), cluster)).collect();
         if found.is_empty() {
             let of = named.map(|cluster| format!(" of cluster {cluster}")).unwrap_or_default();
             let advice = "check the path, and that it is mounted";

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures::FutureExt;
 use parking_lot::Mutex;
-use quorate_log_engine::Frame;
+use quorate_log_engine::{BackgroundBudget, Frame};
 use tokio::time::Instant;
 
 use crate::{
@@ -15,7 +15,7 @@ use crate::{
     listing::follow,
 };
 
-/// The number of blocks that are downloaded ahead of a reader.
+/// The number of blocks that are downloaded ahead of a reader. It is lower while the reader is throttled, because they arrive at once.
 const BLOCKS_AHEAD: usize = 40;
 /// The time that a reader has to use a block.
 const BLOCK_NEEDED_FOR: Duration = Duration::from_secs(2);
@@ -176,19 +176,32 @@ impl Reader {
         self.archives.caches.blocks.get(block.key(), block.bytes(), || block.fetch()).await
     }
 
-    /// Reads entries from `start` on, at most `bytes_max` bytes beyond the first. It waits only for the first block.
+    /// Reads entries from `start` on, at most `bytes_max` bytes beyond the first. It waits only for the first block, and downloads
+    /// as many later ones as the `budget` allows.
     ///
     /// # Errors
     /// If that block cannot be read.
-    pub async fn read(&self, chunks: &Chunks, start: Seek, bytes_max: usize) -> Result<Vec<Frame>, ArchiveError> {
-        let read = self.read_blocks(chunks, start, bytes_max).await;
+    pub async fn read(
+        &self,
+        chunks: &Chunks,
+        start: Seek,
+        bytes_max: usize,
+        budget: &BackgroundBudget,
+    ) -> Result<Vec<Frame>, ArchiveError> {
+        let read = self.read_blocks(chunks, start, bytes_max, budget).await;
         if let Some(damage) = read.as_ref().err().filter(|error| error.is_damage()) {
             *self.archives.caches.damage.lock() = Some((damage.clone(), Instant::now()));
         }
         read
     }
 
-    async fn read_blocks(&self, chunks: &Chunks, start: Seek, bytes_max: usize) -> Result<Vec<Frame>, ArchiveError> {
+    async fn read_blocks(
+        &self,
+        chunks: &Chunks,
+        start: Seek,
+        bytes_max: usize,
+        budget: &BackgroundBudget,
+    ) -> Result<Vec<Frame>, ArchiveError> {
         let absent = || chunks.damage.clone().unwrap_or_else(|| ArchiveError::NotFound("no chunk has it".to_owned()));
         let next = chunks.list.partition_point(|chunk| !start.is_before(chunk.name.index, chunk.name.offset));
         let mut blocks = self.blocks(chunks.list[..next].last().ok_or_else(absent)?).await?;
@@ -207,7 +220,8 @@ impl Reader {
         if first[skipped..].iter().all(&mut add) {
             cache.release(blocks.remove(0).key());
             let mut is_reading = true;
-            for block in self.ahead(blocks, &chunks.list[next..]) {
+            let count = BLOCKS_AHEAD * budget.step(2 * BLOCK_BYTES) / (2 * BLOCK_BYTES);
+            for block in self.ahead(blocks, &chunks.list[next..]).into_iter().take(count) {
                 let entries = cache.get_ahead(block.key(), block.bytes(), || block.fetch());
                 is_reading = is_reading && entries.is_some_and(|entries| entries.iter().all(&mut add));
                 if is_reading {

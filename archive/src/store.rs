@@ -6,7 +6,10 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use quorate_cluster_config::ClusterId;
+use quorate_log_engine::BackgroundBudget;
 use tokio::sync::Semaphore;
+
+use crate::Pace;
 
 /// The timeout of one request.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
@@ -21,6 +24,11 @@ pub const MARKER: &str = "marker";
 pub trait Store: Debug + Send + Sync {
     /// Writes an object durably and atomically.
     fn put(&self, name: String, data: Bytes) -> BoxFuture<'_, io::Result<()>>;
+
+    /// As [`put`](Self::put), but in steps, if the store writes with the node's own CPUs.
+    fn put_paced(&self, name: String, data: Bytes, _pace: Pace) -> BoxFuture<'_, io::Result<()>> {
+        self.put(name, data)
+    }
 
     /// Reads an object or a part of it, if it exists. The result is shorter if the object is.
     fn get(&self, name: String, range: Option<Range<u64>>) -> BoxFuture<'_, io::Result<Option<Bytes>>>;
@@ -145,9 +153,20 @@ pub struct Archive {
     pub(crate) location: Arc<Location>,
     /// The cluster.
     pub cluster: ClusterId,
+    pub(crate) pace: Pace,
 }
 
 impl Archive {
+    pub(crate) fn new(location: Arc<Location>, cluster: ClusterId) -> Self {
+        Self { location, cluster, pace: Pace::default() }
+    }
+
+    /// Makes its uploads yield to appends.
+    #[must_use]
+    pub fn paced(self, budget: Arc<BackgroundBudget>) -> Self {
+        Self { pace: Pace(Some(budget)), ..self }
+    }
+
     /// The URL of its objects.
     #[must_use]
     pub fn url(&self) -> String {
@@ -178,7 +197,8 @@ impl Archive {
 
     pub(crate) async fn put(&self, name: &str, data: Bytes) -> Result<(), ArchiveError> {
         let (path, bytes) = (self.path(name), data.len());
-        self.location.request((Operation::Put, &path), self.location.store.put(path.clone(), data), |()| bytes).await
+        let put = self.location.store.put_paced(path.clone(), data, self.pace.clone());
+        self.location.request((Operation::Put, &path), put, |()| bytes).await
     }
 
     pub(crate) async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Bytes, ArchiveError> {

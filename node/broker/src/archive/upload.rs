@@ -132,7 +132,8 @@ struct Uploader<'a> {
 
 impl ArchiveService {
     pub(super) async fn upload(&self, member: &Member, round: Round, mut jobs: Vec<Job>) -> Result<Response, String> {
-        let (archive, node) = (own_archive(member)?, member.identity.node);
+        let budget = member.replicas.environment().engine.background().clone();
+        let (archive, node) = (own_archive(member)?.paced(budget), member.identity.node);
         let _turn =
             self.uploading.try_lock().map_err(|_| format!("node {node} is still busy with an earlier round"))?;
         archive.marker().await.map_err(|error| format!("node {node}: {error}"))?;

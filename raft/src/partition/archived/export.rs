@@ -3,7 +3,7 @@
 use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
-use quorate_archive::{Chain, Change, Position};
+use quorate_archive::{Chain, Change, Pace, Position};
 use quorate_log_engine::{BackgroundWork, Frame, FrameKind, ReadStart};
 use quorate_partition_state::{Outcome, entries::encode};
 
@@ -127,7 +127,7 @@ impl PartitionReplica {
             let bytes: usize = frames.iter().map(Frame::wire_size).sum();
             (next, size) = (next.after(&frames), size + bytes);
             entries.extend(frames);
-            yield_to_appends(self.background(), BackgroundWork::Upload, bytes as u64).await;
+            yield_to_appends(self.background(), BackgroundWork::Upload, bytes as u64 / Pace::STAGES).await;
             tokio::task::consume_budget().await;
         }
         Ok(entries)

@@ -60,7 +60,7 @@ impl PartitionReplica {
 
     async fn read_released(&self, start: Seek, bytes_max: usize) -> Result<Vec<Frame>, FetchError> {
         let (reader, chunks) = self.released().await?;
-        Ok(reader.read(&chunks, start, bytes_max).await?)
+        Ok(reader.read(&chunks, start, bytes_max, self.background()).await?)
     }
 
     /// Returns the download that a read at `offset` would wait for, if the records have left the disk. It completes in its
