@@ -20,6 +20,8 @@ const GROWTH: f64 = 1.15;
 /// An append is slow if it takes this many times as long as the slowest one of three in four undisturbed windows. A higher
 /// percentile would include windows that the work of other nodes has disturbed.
 const SLOW_FROM: f64 = 1.2;
+/// Smaller differences are noise of the scheduler.
+const NOISE: Duration = Duration::from_millis(1);
 /// The number of undisturbed windows that are remembered.
 const BASELINE_WINDOWS: usize = 256;
 /// A step takes about this long at the current rate, because an append may have to wait for a whole step.
@@ -117,7 +119,8 @@ impl State {
     }
 
     fn is_slow(&self, latency: Duration) -> bool {
-        let as_slow = self.baseline.iter().filter(|usual| usual.mul_f64(SLOW_FROM) >= latency).count();
+        let as_slow =
+            self.baseline.iter().filter(|usual| usual.mul_f64(SLOW_FROM).max(**usual + NOISE) >= latency).count();
         4 * as_slow <= self.baseline.len()
     }
 

@@ -11,7 +11,7 @@ use std::{
     fmt, io,
     ops::{RangeBounds, RangeInclusive},
     sync::Arc,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use futures::{Stream, TryStreamExt, stream};
@@ -370,7 +370,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             voted_for: vote.leader_id.voted_for.0,
             committed: vote.committed,
         };
-        let began = tokio::time::Instant::now();
+        let began = Instant::now();
         self.0.log.save_vote(vote, Box::new(move |result| drop(done.send(result))));
         saved.await.map_err(io::Error::other)??;
         *self.0.vote_write_time.lock() = began.elapsed();
@@ -398,8 +398,13 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let shared = self.0.clone();
         #[cfg(feature = "planted-bugs")]
         let callback = unless_told_early(callback);
+        let began = frames.iter().any(|frame| frame.kind.is_batch()).then(Instant::now);
         let done = move |result: Result<(), _>| {
             drop(claims);
+            // A node that only follows acknowledges nothing to clients, but its background work delays them, too.
+            if let Some((began, now)) = began.map(|began| (began, Instant::now())) {
+                shared.log.background().note_append(0, now - began, now);
+            }
             shared.send_durable_end();
             #[cfg(feature = "planted-bugs")]
             let Some(callback) = callback else { return };

@@ -23,7 +23,8 @@ use quorate_testing::Cluster;
 use tokio::io::AsyncWriteExt;
 
 use crate::{
-    client::{Client, PATIENCE, PRODUCE, batch, fetch, produce, records},
+    client::{Client, PATIENCE, PRODUCE, batch, eventually, fetch, produce, records},
+    nodes::Nodes,
     server::Server,
 };
 
@@ -191,6 +192,32 @@ async fn a_producer_that_is_not_known_any_more_goes_on_and_in_order() {
     let damaged = (ErrorCode::CORRUPT_MESSAGE, -1);
     assert_eq!(found, [damaged, again, (taken, 0), again, (taken, 0), (taken, 1), (taken, 2)]);
     server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_batch_overtakes_the_first_one_that_went_to_the_previous_leader() {
+    let mut nodes = Nodes::start(1, |_, _, _| {}).await;
+    let address = nodes.config(0).listen.clone();
+    let config = TopicConfig { partitions: 1, replication_factor: 1, ..TopicConfig::default() };
+    nodes.sdk(&address).await.create_topic(&TopicName::parse("orders").unwrap(), config).await.unwrap();
+    // Some clients reconnect for each retry.
+    let send = async |stamp| Client::connect(&address).await.produce("orders", 0, batch(["a"], stamp)).await.error_code;
+    let is_led = async || (send(ProducerStamp::NONE).await == ErrorCode::NONE).then_some(());
+    eventually(&is_led).await;
+    let (mut client, init) = (Client::connect(&address).await, InitProducerIdRequest::default());
+    let (new, evicted) = (client.call(4, &init).await.producer_id, client.call(4, &init).await.producer_id);
+    nodes.restart(0).await;
+    eventually(&is_led).await;
+    let (appended, retry) = (ErrorCode::NONE, ErrorCode::NOT_ENOUGH_REPLICAS);
+    let steps = [(new, 1, retry), (evicted, 7, retry), (new, 0, appended), (new, 1, appended), (evicted, 7, appended)];
+    for (producer_id, base_sequence, expected) in steps {
+        assert_eq!(
+            send(ProducerStamp { producer_id, producer_epoch: 0, base_sequence }).await,
+            expected,
+            "{base_sequence}"
+        );
+    }
+    nodes.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

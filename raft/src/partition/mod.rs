@@ -13,6 +13,7 @@ mod recovery;
 mod replica;
 mod retention;
 mod retries;
+mod sequences;
 mod transactions;
 
 pub use archived::{Cut, LogRestore};

@@ -9,7 +9,7 @@ use quorate_cluster_config::GroupId;
 use quorate_key_index::{KeyIndex, KeyIndexes};
 use quorate_log_engine::{Frame, FrameKind, ReadPlan, ReadStart};
 use quorate_metadata::{KafkaBatches, KeyedBatches};
-use quorate_partition_state::{Append, Outcome, ProducerEntry};
+use quorate_partition_state::{Append, Outcome};
 use quorate_record::BatchHeader;
 
 use super::{
@@ -187,8 +187,9 @@ pub struct PartitionReplica {
     pub(super) indexing: tokio::sync::Mutex<()>,
     pub(super) turns: Arc<Turns>,
     pub(super) archived: Archived,
-    /// The offsets at which throttled consumers continue, and the times.
-    pub(super) replay_pauses: Mutex<Vec<(u64, std::time::Instant)>>,
+    pub(super) replay_pauses: Mutex<Vec<super::read::ReplayPause>>,
+    /// The producer ids, epochs and sequence numbers for which [`Self::may_overtake`] has returned true.
+    pub(super) awaited_retries: Mutex<Vec<(i64, i16, i32)>>,
 }
 
 impl PartitionReplica {
@@ -238,6 +239,7 @@ impl PartitionReplica {
             turns,
             archived: Archived::new(environment),
             replay_pauses: Mutex::default(),
+            awaited_retries: Mutex::default(),
         })
     }
 
@@ -319,18 +321,6 @@ impl PartitionReplica {
             Ok(result) => AppendTicket::Pending(result),
             Err(error) => AppendTicket::Known(Err(error.into())),
         }
-    }
-
-    /// Returns the next sequence number of a producer in this replica's log, or `None` if it is unknown in this epoch.
-    #[must_use]
-    pub fn next_sequence(&self, producer_id: i64, epoch: i16) -> Option<i32> {
-        let tracker = self.machine.tracker();
-        tracker
-            .state()
-            .producer(producer_id)
-            .filter(|producer| producer.epoch == epoch)
-            .map(ProducerEntry::next_sequence)
-            .filter(|next| *next >= 0)
     }
 
     /// The newest term that this replica knows: its own one if it leads.

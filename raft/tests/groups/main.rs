@@ -1,6 +1,7 @@
 //! Three replicas under faults. Scenarios of partitions are scripts where possible: see `scripts`.
 #![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
+mod background;
 mod broken_sessions;
 mod checkpoints;
 mod compaction;

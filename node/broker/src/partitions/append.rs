@@ -246,6 +246,11 @@ impl Checked {
         self.replica.next_sequence(self.header.producer_id, self.header.producer_epoch)
     }
 
+    /// Returns true, once, if the batch could overtake one that its producer has sent to a previous leader.
+    pub fn may_overtake(&self) -> bool {
+        self.replica.may_overtake(&self.header)
+    }
+
     /// Returns the current term of this node's replica.
     pub fn current_term(&self) -> u64 {
         self.replica.term()

@@ -210,8 +210,8 @@ impl PartitionReader {
         let (pause, download) = (self.replica.replay_pause(offset), self.replica.download(offset));
         let is_needed = pause.is_some() || download.is_some();
         let wait = async move {
-            if let Some(due) = pause {
-                tokio::time::sleep_until(throttled_until.min(due.into())).await;
+            if let Some(pause) = pause {
+                drop(tokio::time::timeout_at(throttled_until, pause).await);
             }
             let Some(download) = download else { return Ok(()) };
             download.await.map_err(|error| unreadable(id, offset, &error))

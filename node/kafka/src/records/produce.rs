@@ -225,8 +225,9 @@ async fn append(checked: Checked, sequenced: Option<SequencedBatch>) -> Admissio
     let mut in_flight = None;
     let admitted = async {
         if let Some(sequenced) = &sequenced {
-            in_flight = Some(sequenced.bind(|| checked.current_term()));
+            let in_flight = in_flight.insert(sequenced.bind(|| checked.current_term()));
             sequenced.check(|| checked.next_sequence())?;
+            in_flight.check_first(|| checked.may_overtake())?;
         }
         Ok::<_, Rejection>(checked.within(in_flight.as_ref().map(InFlightGuard::term)).append().await?)
     };

@@ -75,6 +75,15 @@ impl InFlightGuard {
         self.term
     }
 
+    /// Rejects the producer's oldest batch on this connection if an earlier one may be in flight on another.
+    pub(super) fn check_first(&self, may_overtake: impl FnOnce() -> bool) -> Result<(), KafkaError> {
+        if self.follows_another || !may_overtake() {
+            return Ok(());
+        }
+        let message = "the partition has no earlier batch of this producer; retry those that a previous leader has received first";
+        Err(KafkaError::new(ErrorCode::NOT_ENOUGH_REPLICAS, message))
+    }
+
     /// Makes a sequence gap retriable if an earlier batch may have caused it. A real gap is reported when the batch is
     /// retried with no earlier batch outstanding.
     pub(super) fn for_client(&self, error: KafkaError) -> KafkaError {

@@ -17,5 +17,6 @@ pub use fetch::{CompactedRange, Fetched};
 pub(super) use keys::{Found, KeyView};
 pub use keys::{KeyQuery, KeyRecords};
 pub use lookups::EpochEnd;
+pub(super) use replay::ReplayPause;
 pub(super) use survivors::{ENTRY_BYTES_MAX, StoredBatch};
 pub(super) use tiered::{Archived, STORE_WAIT_MAX};

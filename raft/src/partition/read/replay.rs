@@ -1,8 +1,9 @@
 //! Throttles consumers of old records. A fetch pauses for what the previous one has read, so it holds no memory meanwhile.
 
-use std::time::{Duration, Instant};
+use std::{sync::Arc, time::Instant};
 
 use quorate_log_engine::{BackgroundBudget, BackgroundWork, Frame};
+use tokio::time::timeout_at;
 
 use crate::partition::PartitionReplica;
 
@@ -10,6 +11,15 @@ use crate::partition::PartitionReplica;
 const BACKLOG_AGE_MS: i64 = 10_000;
 /// The number of consumers of one partition that can pause at the same time.
 const PAUSES_MAX: usize = 64;
+
+/// The wait before a consumer's read at `offset`.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::partition) struct ReplayPause {
+    offset: u64,
+    due: Instant,
+    /// The pause ends early once this offset is committed. However many consumers share the budget, each can then catch up.
+    until_offset: u64,
+}
 
 impl PartitionReplica {
     pub(in crate::partition) fn background(&self) -> &BackgroundBudget {
@@ -26,17 +36,18 @@ impl PartitionReplica {
         }
         let (bytes, now) = (batches.iter().map(|batch| batch.payload.len() as u64).sum(), Instant::now());
         let Some(due) = self.background().spend(BackgroundWork::Replay, bytes, now) else { return };
-        // However many consumers share the budget, each must be able to read faster than the records were written.
-        let pause_max = Duration::from_millis(last.leader_time_ms.abs_diff(first.leader_time_ms)) / 2;
+        let read_offsets = next_offset.saturating_sub(first.stamp.map_or(next_offset, |stamp| stamp.base_offset));
+        let until_offset = self.high_watermark() + read_offsets / 2;
         let mut pauses = self.replay_pauses.lock();
-        pauses.retain(|(_, due)| *due > now);
+        pauses.retain(|pause| pause.due > now);
         pauses.truncate(PAUSES_MAX - 1);
-        pauses.push((next_offset, now + (due - now).min(pause_max)));
+        pauses.push(ReplayPause { offset: next_offset, due, until_offset });
     }
 
-    /// Returns the time until which a consumer's read at `offset` must wait, if it must.
-    #[must_use]
-    pub fn replay_pause(&self, offset: u64) -> Option<Instant> {
-        self.replay_pauses.lock().iter().find(|(at, due)| *at == offset && *due > Instant::now()).map(|(_, due)| *due)
+    /// Returns the pause that a consumer's read at `offset` must wait for, if any.
+    pub fn replay_pause(self: &Arc<Self>, offset: u64) -> Option<impl Future<Output = ()> + use<>> {
+        let is_due = |pause: &&ReplayPause| pause.offset == offset && pause.due > Instant::now();
+        let (pause, replica) = (*self.replay_pauses.lock().iter().find(is_due)?, self.clone());
+        Some(async move { _ = timeout_at(pause.due.into(), replica.wait_for(pause.until_offset)).await })
     }
 }

@@ -63,6 +63,7 @@ struct Node {
 
 struct Running {
     runtime: Runtime,
+    engine: Arc<LogEngine>,
     partition: Arc<PartitionReplica>,
     metadata: Arc<MetadataReplica>,
 }
@@ -178,6 +179,10 @@ impl TestCluster {
         &self.nodes[&id].store
     }
 
+    pub(crate) fn engine(&self, id: NodeId) -> &LogEngine {
+        &self.nodes[&id].running.as_ref().unwrap().engine
+    }
+
     pub(crate) fn partition(&self, id: NodeId) -> Arc<PartitionReplica> {
         self.nodes[&id].running.as_ref().unwrap().partition.clone()
     }
@@ -210,7 +215,7 @@ impl TestCluster {
     pub(crate) async fn revive(&mut self, id: NodeId) {
         let running = self.nodes.get_mut(&id).unwrap().running.take().unwrap();
         self.net.detach(id);
-        let Running { runtime, partition, metadata } = running;
+        let Running { runtime, partition, metadata, .. } = running;
         let stop = async move {
             partition.raft().shutdown().await;
             metadata.raft().shutdown().await;
@@ -230,6 +235,7 @@ impl TestCluster {
             known.unwrap_or_else(|| record_of(group, id, self.setup.segment_bytes))
         };
         let (partition, metadata) = (record(PARTITION), record(GroupId::Metadata));
+        let engine = environment.engine.clone();
         let open = async move {
             let partition = PartitionReplica::open(&environment, &partition).await?;
             let metadata = MetadataReplica::open(&environment, &metadata).await?;
@@ -247,7 +253,7 @@ impl TestCluster {
         };
         attach(PARTITION, Replica::Partition(partition.clone()));
         attach(GroupId::Metadata, Replica::Metadata(metadata.clone()));
-        self.nodes.get_mut(&id).unwrap().running = Some(Running { runtime, partition, metadata });
+        self.nodes.get_mut(&id).unwrap().running = Some(Running { runtime, engine, partition, metadata });
         Ok(())
     }
 
