@@ -17,7 +17,7 @@ use crate::{
     read::OpenSegments,
     segment_file::SegmentFile,
     state::{Durable, State},
-    write::MaintenanceQueue,
+    write::{MaintenanceQueue, Recycling},
 };
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 
@@ -55,6 +55,10 @@ pub(crate) struct Shared {
     pub(crate) maintenance: MaintenanceQueue,
     /// Locked while a file is created.
     pub(crate) preparation: Mutex<Preparation>,
+    /// See [`Log::set_recycling`](crate::Log::set_recycling).
+    pub(crate) recycles: AtomicBool,
+    /// Lock it after `work`, and before `preparation`.
+    pub(crate) recycling: Mutex<Recycling>,
     closed: AtomicBool,
     /// Locked for reading during every change of files except appends. [`Shared::close`] locks it for writing.
     work: RwLock<()>,
@@ -97,6 +101,8 @@ impl Shared {
             open_segments: common.open_segments,
             maintenance: common.maintenance,
             preparation: Mutex::default(),
+            recycles: AtomicBool::new(false),
+            recycling: Mutex::default(),
             closed: AtomicBool::new(false),
             work: RwLock::default(),
             state: Mutex::new(state),

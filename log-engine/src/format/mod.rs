@@ -7,7 +7,7 @@
 //! | `N.log` | a segment: its header ([`SegmentHeader`]), then frames ([`FrameHeader`]), then zeros | at the roll to it |
 //! | `N.index` | the sparse index of a sealed segment ([`SparseIndex`]) | after the roll away from it |
 //! | `N.checkpoint` | the caller's state before the segment's first entry ([`Checkpoint`]) | after the roll to it |
-//! | `….new` | an incomplete file: an index, a checkpoint or a repaired segment | renamed when complete |
+//! | `….new` | an incomplete file: an index, a checkpoint, a repaired segment or a spare | renamed when complete |
 //!
 //! The segments are the log. Indexes and checkpoints only save time and can be rebuilt, with one exception: after a
 //! trim, a checkpoint is all that is left of the trimmed entries. Integers are little-endian, but the record batch
@@ -22,6 +22,9 @@
 //!
 //! *Frame checksums are salted* with the checksum of the segment's header. So neither a frame of another segment nor a
 //! frame inside a record's value can be mistaken for a frame of this segment.
+//!
+//! *A recycled file* has frames of a trimmed segment after its own, and then ends with `RECYCLED`. Only the newest segment can.
+//! Recovery truncates them like a torn write, so the trailer affects only what is reported.
 //!
 //! *A repaired segment* ([`crate::RepairReport`]) looks unchanged to its readers: same header checksum, seal and
 //! length. Lost local frames are replaced by log starts. To get the required checksums, a rebuilt frame header uses 4
@@ -55,6 +58,12 @@ pub const FORMAT: u8 = 1;
 
 /// Frames start at multiples of this many bytes within a segment.
 pub(crate) const ALIGNMENT: u64 = 8;
+
+/// The block size of common file systems.
+pub(crate) const BLOCK_BYTES: u64 = 4096;
+
+/// The last bytes of a file that has a stale tail.
+pub(crate) const RECYCLED_TRAILER: [u8; 8] = *b"RECYCLED";
 
 /// No valid number, index, offset or position exceeds this, so the sum of two cannot overflow.
 pub(crate) const VALUE_MAX: u64 = u64::MAX >> 1;

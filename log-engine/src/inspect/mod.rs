@@ -30,9 +30,10 @@ use segment::Inspector;
 use totals::Totals;
 
 use crate::{
-    OpenError, Vfs,
-    format::FileKind,
+    FrameHeader, OpenError, Vfs,
+    format::{BATCH_FRAME_SIZE_MIN, FileKind},
     recover::{DryRun, Listing, check_format, dry_run, nonzero_end},
+    vfs::read_at_least,
 };
 
 /// The number of reads before an invalid end is reported, and the pause between them: a node may be writing there.
@@ -78,6 +79,7 @@ pub fn inspect(
     let prediction = dry_run(vfs, directory, &totals.open_options(&chain));
     // Make no prediction for a log in use, because its end keeps changing.
     totals.in_motion |= pulse(vfs, directory, &Listing::read(vfs, directory)?)? != before;
+    totals.in_motion |= totals.tail == Tail::Clean && segments.iter().any(|segment| has_grown(vfs, segment));
     totals.judge_the_start(directory, &chain, &mut segments);
     let next_open = match prediction {
         _ if totals.in_motion => None,
@@ -98,6 +100,17 @@ fn pulse(vfs: &dyn Vfs, directory: &Path, listing: &Listing) -> io::Result<(BTre
     };
     let ends = listing.segments.iter().rev().take(2).map(end).collect::<io::Result<_>>()?;
     Ok((listing.segments.clone(), ends))
+}
+
+/// Returns true if a frame now follows those that were read. Unlike [`pulse`], this also notices writes to a recycled file.
+fn has_grown(vfs: &dyn Vfs, segment: &SegmentInspection) -> bool {
+    let (SegmentState::Active, Some(header), Some(span)) = (segment.state, segment.header, segment.span) else {
+        return false;
+    };
+    let mut head = [0; BATCH_FRAME_SIZE_MIN];
+    let read =
+        vfs.open_read_only(&segment.path).and_then(|file| read_at_least(&*file, &mut head, span.end_position, 0));
+    read.is_ok() && FrameHeader::decode(&head, header.encode().1, u64::MAX).is_ok()
 }
 
 /// The path of a segment.

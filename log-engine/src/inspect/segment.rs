@@ -99,7 +99,13 @@ impl Inspector<'_> {
                     let indexes = extent.base_index..next.map_or(extent.base_index, |(index, _)| index);
                     self.damaged(&segment.path, 0, indexes, &format!("damaged segment header: {reason}"));
                 }
+                let known = self.totals.damage.len();
                 self.walk(&*file, extent, ending, &mut segment)?;
+                // A running node may have trimmed the segment, and overwritten its file.
+                if self.totals.damage.len() > known && self.open(&mut segment)?.is_none() {
+                    self.totals.damage.truncate(known);
+                    return Ok(None);
+                }
                 self.side_damage(&segment);
             }
             None if self.listing.segments.contains(&extent.number) => return Ok(None),

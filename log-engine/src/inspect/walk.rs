@@ -12,7 +12,7 @@ use super::{
 use crate::{
     FrameKind, LogStart, ReadError, SegmentExtent, VfsFile, Vote,
     read::{Found, Walk},
-    recover::{nonzero_end, was_durable},
+    recover::{nonzero_end, torn_bytes, was_durable},
 };
 
 /// Bytes per read.
@@ -85,8 +85,13 @@ impl Inspector<'_> {
             }
             let reason = reason(&error);
             if ending == Ending::Open {
-                let torn = nonzero_end(file, position, size)? - position;
-                if torn == 0 {
+                let was_durable = || match was_durable(file, extent.head_checksum, size, position) {
+                    // A running node has truncated a stale tail.
+                    Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
+                    other => other,
+                };
+                let torn = torn_bytes(file, position, size)?;
+                if torn == 0 && (nonzero_end(file, position, size)? == position || !was_durable()?) {
                     end = Some(position);
                     break;
                 }
@@ -98,7 +103,7 @@ impl Inspector<'_> {
                     walk.forget();
                     continue;
                 }
-                if !was_durable(file, extent.head_checksum, size, position)? {
+                if !was_durable()? {
                     end = Some(position);
                     if sound {
                         self.totals.tail = Tail::Torn { position, bytes: torn, reason };
@@ -143,10 +148,8 @@ impl Inspector<'_> {
         let from = end_position.min(size);
         let behind = nonzero_end(file, from, size)?.max(from) - from;
         segment.zero_bytes = size - from - behind;
-        match ending {
-            Ending::Open => segment.torn_bytes = behind,
-            _ => segment.stale_bytes = behind,
-        }
+        segment.torn_bytes = if ending == Ending::Open { torn_bytes(file, from, size)?.min(behind) } else { 0 };
+        segment.stale_bytes = behind - segment.torn_bytes;
         Ok(())
     }
 

@@ -1,6 +1,6 @@
 //! The check that trimmed entries are gone from the files of a log.
 
-use std::{io, path::Path, sync::atomic::Ordering::Relaxed};
+use std::{io, path::Path, sync::atomic::Ordering::Relaxed, time::Duration};
 
 use crate::{
     Log,
@@ -11,7 +11,7 @@ use crate::{
 
 impl Log {
     /// Returns true if no file in the log's directory has an entry before `index`. That includes segments that have
-    /// left the chain but not the disk, and the temporary files of repairs. Otherwise repeats the removals that have
+    /// left the chain but not the disk, recycled files, and the temporary files of repairs. Otherwise repeats the removals that have
     /// failed or were deferred, so the caller should ask again. It trims nothing, and does not cover the journal: see
     /// [`LogEngine::erase_journal`](crate::LogEngine::erase_journal). Blocks.
     ///
@@ -45,6 +45,7 @@ impl Log {
             log.maintenance.push(MaintenanceJob::Remove { log: log.clone(), numbers });
             return Ok(false);
         }
+        log.recycling.lock().discard(log, Duration::ZERO)?;
         let mut copies = listing.unfinished.iter().filter(|path| is_segment_copy(path));
         copies.try_for_each(|path| remove_if_present(vfs, path))?;
         // The maintenance thread may not have synced its removals yet.

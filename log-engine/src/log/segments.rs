@@ -49,6 +49,12 @@ impl Log {
         self.shared.set_segment_bytes(bytes);
     }
 
+    /// Lets a busy log reuse the files of trimmed segments. Their bytes then stay on the disk for up to a minute, or until
+    /// [`Log::erase_before`]. Off by default.
+    pub fn set_recycling(&self, is_on: bool) {
+        self.shared.recycles.store(is_on, std::sync::atomic::Ordering::Relaxed);
+    }
+
     /// The greatest leader time of all entries, milliseconds since 1970; 0 if none has one.
     #[must_use]
     pub fn newest_time_ms(&self) -> i64 {

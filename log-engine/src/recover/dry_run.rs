@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::{
     chain::Listing,
     open::{at, examine},
-    rewrite_tail::nonzero_end,
+    rewrite_tail::torn_bytes,
     scan::{RecoveredEntry, Recovery},
 };
 use crate::{LogOptions, OpenError, Vfs};
@@ -39,9 +39,7 @@ pub(crate) fn dry_run(vfs: &dyn Vfs, directory: &Path, options: &LogOptions) -> 
     let listing = Listing::read(vfs, directory).map_err(at(directory))?;
     let found = examine(vfs, directory, options, &listing, &mut AcceptAll)?;
     let torn_bytes = match (found.segments.last(), found.scans.last()) {
-        (Some(newest), Some(scan)) => {
-            nonzero_end(&*newest.handle, scan.end, newest.size).map_err(at(directory))? - scan.end
-        }
+        (Some(newest), Some(scan)) => torn_bytes(&*newest.handle, scan.end, newest.size).map_err(at(directory))?,
         _ => 0,
     };
     Ok(DryRun { torn_bytes, scanned_from: found.base_index })

@@ -15,6 +15,6 @@ pub(crate) use chain::{Listing, check_format, decode_header, read_checkpoint};
 pub(crate) use dry_run::{DryRun, dry_run};
 pub use open::Opened;
 pub(crate) use open::open;
-pub(crate) use rewrite_tail::nonzero_end;
+pub(crate) use rewrite_tail::{nonzero_end, torn_bytes};
 pub(crate) use scan::was_durable;
 pub use scan::{RecoveredEntry, Recovery};

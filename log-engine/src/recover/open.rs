@@ -68,9 +68,7 @@ pub(crate) fn open(
     if let (Some(newest), Some(scanned)) = (segments.last_mut(), scans.last()) {
         let path = FileKind::Segment.path(directory, newest.header.number);
         (torn_bytes, rewritten_bytes) = rewrite_tail(&*newest.handle, newest.size, scanned).map_err(at(&path))?;
-        if torn_bytes > 0 {
-            newest.size = scanned.end;
-        }
+        newest.size = newest.handle.size().map_err(at(&path))?;
         vfs.sync_directory(directory).map_err(at(directory))?;
     }
     // Remove files only after the sync: until then, truncated segments may still be part of the log. If a crash undoes

@@ -12,15 +12,18 @@ use std::{
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::VfsFile;
+use crate::{VfsFile, format::BLOCK_BYTES};
 
-const BLOCK_BYTES: u64 = 4096;
+/// A stale tail is truncated in such steps, because a write has to wait for one.
+const TRUNCATION_STEP: u64 = 4 << 20;
 
 /// A file whose last bytes may still be in memory. Reads include them, and writes and syncs flush them.
 #[derive(Debug)]
 pub(crate) struct ActiveFile {
     file: Arc<dyn VfsFile>,
     buffer: Mutex<Buffer>,
+    /// The end of the stale tail of a [recycled](super::recycling) file, or 0. Locked before `buffer`, during a write or a truncation.
+    stale_end: Mutex<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -38,7 +41,30 @@ impl Buffer {
 
 impl ActiveFile {
     pub(crate) fn new(file: Arc<dyn VfsFile>) -> Arc<Self> {
-        Arc::new(Self { file, buffer: Mutex::default() })
+        Arc::new(Self { file, buffer: Mutex::default(), stale_end: Mutex::default() })
+    }
+
+    pub(super) fn set_stale_end(&self, end: u64) {
+        *self.stale_end.lock() = end;
+    }
+
+    pub(super) fn stale_end(&self) -> u64 {
+        *self.stale_end.lock()
+    }
+
+    /// Truncates the blocks that have not been overwritten. Writes may continue meanwhile.
+    pub(super) fn truncate_stale(&self) -> io::Result<()> {
+        let mut stale_end = self.stale_end.lock();
+        loop {
+            let used = self.buffer.lock().end().next_multiple_of(BLOCK_BYTES).max(BLOCK_BYTES);
+            if *stale_end <= used {
+                return Ok(());
+            }
+            let size = stale_end.saturating_sub(TRUNCATION_STEP).max(used);
+            self.file.truncate(size)?;
+            *stale_end = size;
+            MutexGuard::bump(&mut stale_end);
+        }
     }
 
     /// Buffers a write if it continues the last one and ends in the same block. Returns false otherwise.
@@ -70,8 +96,12 @@ impl ActiveFile {
 
 impl VfsFile for ActiveFile {
     fn write_all_at(&self, slices: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        let mut buffer = self.buffer.lock();
+        let (stale_end, mut buffer) = (self.stale_end.lock(), self.buffer.lock());
         let end = position + slices.iter().map(|slice| slice.len() as u64).sum::<u64>();
+        // Before it overwrites a part of a block, the kernel would have to read the block.
+        let padding = end.next_multiple_of(BLOCK_BYTES).min(*stale_end).saturating_sub(end) as usize;
+        let padded = (padding > 0).then(|| [slices, &[IoSlice::new(&[0; BLOCK_BYTES as usize][..padding])]].concat());
+        let slices = padded.as_deref().unwrap_or(slices);
         if buffer.bytes.is_empty() {
             // Only one thread writes. A log with large writes has no buffered bytes, so its readers do not wait.
             MutexGuard::unlocked(&mut buffer, || self.file.write_all_at(slices, position))?;
@@ -110,7 +140,7 @@ impl VfsFile for ActiveFile {
     }
 
     fn truncate(&self, _: u64) -> io::Result<()> {
-        Err(io::Error::other("an active segment is never truncated"))
+        Err(io::Error::other("the frames of an active segment are never truncated"))
     }
 }
 

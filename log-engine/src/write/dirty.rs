@@ -86,7 +86,7 @@ impl Dirty {
             let is_small = self.end - self.position < SMALL_WRITE_BELOW;
             // No append waits for the sync of a journaled segment, and the zeros of a thousand mostly idle logs would
             // fill the memory.
-            if is_small && !is_journaled && self.end > self.file.written_to() {
+            if is_small && !is_journaled && self.end > self.file.written_to().max(file.stale_end()) {
                 let zeros = zeros_to_step(self.end, self.log.segment_bytes());
                 written_to += zeros.len() as u64;
                 slices.push(IoSlice::new(zeros));

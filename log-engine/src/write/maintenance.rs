@@ -3,12 +3,13 @@
 //! for a reason other than a shortage, the log is poisoned.
 
 use std::{
+    collections::BTreeMap,
     io,
     sync::{
-        Arc,
-        mpsc::{Receiver, SyncSender, TrySendError, sync_channel},
+        Arc, Weak,
+        mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use super::{
@@ -20,6 +21,11 @@ use crate::{Checkpoint, IndexFile, Shortage, format::FileKind, repair::Install, 
 /// The capacity of the queue. Further jobs are dropped. That costs only time: a missing index is rebuilt when needed,
 /// recovery starts at an older checkpoint, and the next trim removes the files.
 const JOBS_MAX: usize = 1_024;
+/// The interval at which recycled files are checked for bytes that have reached their lifetime.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The logs that may have recycled files, by [`Shared::id`].
+type RecyclingLogs = BTreeMap<u64, Weak<Shared>>;
 
 pub(crate) enum MaintenanceJob {
     /// Create the file of a log's next segment.
@@ -93,7 +99,17 @@ impl Drop for Maintenance {
 }
 
 fn run(jobs: &Receiver<MaintenanceJob>) {
-    for job in jobs {
+    let (mut recycling, mut checked) = (RecyclingLogs::new(), Instant::now());
+    loop {
+        if checked.elapsed() >= EXPIRY_INTERVAL {
+            recycling.retain(|_, log| log.upgrade().is_some_and(|log| expire(&log)));
+            checked = Instant::now();
+        }
+        let job = match jobs.recv_timeout(if recycling.is_empty() { Duration::MAX } else { EXPIRY_INTERVAL }) {
+            Ok(job) => job,
+            Err(RecvTimeoutError::Timeout) => continue,
+            Err(RecvTimeoutError::Disconnected) => return,
+        };
         let (log, what, result) = match job {
             MaintenanceJob::Stop => return,
             MaintenanceJob::Barrier(done) => {
@@ -114,15 +130,15 @@ fn run(jobs: &Receiver<MaintenanceJob>) {
                 (log, "write an index", result)
             }
             MaintenanceJob::Checkpoint { log, checkpoint } => {
-                let result = write_checkpoint(&log, &checkpoint).and_then(|()| trim(&log));
+                let result = write_checkpoint(&log, &checkpoint).and_then(|()| trim(&log, &mut recycling));
                 (log, "write a checkpoint", result)
             }
             MaintenanceJob::Trim { log } => {
-                let result = trim(&log);
+                let result = trim(&log, &mut recycling);
                 (log, "remove trimmed segments", result)
             }
             MaintenanceJob::Remove { log, numbers } => {
-                let result = remove(&log, &numbers);
+                let result = remove(&log, &numbers, false);
                 (log, "remove segments", result)
             }
         };
@@ -130,6 +146,11 @@ fn run(jobs: &Receiver<MaintenanceJob>) {
             tracing::warn!(directory = %log.directory.display(), %error, "could not {what}; it will be retried later if it is still needed");
         }
     }
+}
+
+/// Returns true if the log has to be checked again. If it is closed or poisoned, its next open removes the bytes.
+fn expire(log: &Shared) -> bool {
+    log.work().is_some_and(|_work| log.recycling.lock().expire(log).unwrap_or_else(|_| log.failure().is_none()))
 }
 
 fn prepare(log: &Shared, number: u64) -> io::Result<()> {
@@ -180,7 +201,7 @@ fn write_checkpoint(log: &Shared, checkpoint: &Checkpoint) -> io::Result<()> {
 }
 
 /// Removes segments that recovery no longer needs. The start of the log is durable by now: see `Log::trim_prefix`.
-fn trim(log: &Shared) -> io::Result<()> {
+fn trim(log: &Arc<Shared>, recycling: &mut RecyclingLogs) -> io::Result<()> {
     if log.is_closed() {
         return Ok(());
     }
@@ -192,14 +213,15 @@ fn trim(log: &Shared) -> io::Result<()> {
             let active = log.lock().active().file.clone();
             active.writable().and_then(|file| file.flush()).ok();
             let trimmed = log.lock().take_before(base.extent.number);
-            return remove(log, &trimmed);
+            recycling.insert(log.id, Arc::downgrade(log));
+            return remove(log, &trimmed, true);
         }
         log.lock().forget_checkpoint(base.extent.number);
     }
 }
 
 /// Removes segments, oldest first, so that a crash in between leaves an unbroken chain of newer ones.
-fn remove(log: &Shared, numbers: &[u64]) -> io::Result<()> {
+fn remove(log: &Shared, numbers: &[u64], may_recycle: bool) -> io::Result<()> {
     if numbers.is_empty() {
         return Ok(());
     }
@@ -207,6 +229,9 @@ fn remove(log: &Shared, numbers: &[u64]) -> io::Result<()> {
     for number in numbers {
         log.open_segments.forget(log.id, *number);
         for kind in [FileKind::Checkpoint, FileKind::Index, FileKind::Segment] {
+            if may_recycle && kind == FileKind::Segment {
+                log.recycling.lock().offer(log, *number)?;
+            }
             remove_if_present(&*log.vfs, &kind.path(&log.directory, *number))?;
         }
     }

@@ -9,6 +9,7 @@ mod maintenance;
 mod pool;
 mod publish;
 mod queue;
+mod recycling;
 mod roll;
 mod round;
 mod syncs;
@@ -25,5 +26,6 @@ pub(crate) use pool::Pool;
 pub(crate) use publish::{
     checkpoint_state, publish, read_small_file, remove_if_present, replace_file, replace_file_by, unfinished,
 };
+pub(crate) use recycling::Recycling;
 pub(crate) use roll::{Roll, create_first};
 pub(crate) use writers::{LogWriters, WriterHandle};

@@ -47,49 +47,48 @@ impl Roll {
     /// Starts the segment, unless the log is poisoned. If the process has reached its open file limit, returns the roll
     /// itself: the caller runs it again before any other job of this log.
     pub(super) fn run(self: Box<Self>, counters: &Counters) -> Option<Box<Self>> {
-        let mut prepared = Ok(None);
-        if self.log.failure().is_none() {
-            prepared = self.prepare().map(Some);
-            if prepared.as_ref().is_err_and(|error| Shortage::of(error) == Some(Shortage::Files)) {
-                // Close the cached read handles. Reads open their segments again.
-                self.log.open_segments.forget_all();
-                return Some(self);
-            }
+        let Self { log, file, finished, .. } = &*self;
+        log.recycling.lock().truncate_active(log).ok()?;
+        // The header implies that all earlier bytes are durable. Some of them may be durable only in the journal, and
+        // replay restores only the newest segment.
+        finished.iter().try_for_each(|before| guarded(log, before, || before.settle())).ok()?;
+        let mut is_stalled = false;
+        let begin = || {
+            let begun = self.begin(counters);
+            is_stalled = begun.as_ref().is_err_and(|error| Shortage::of(error) == Some(Shortage::Files));
+            if is_stalled { Ok(()) } else { begun }
+        };
+        guarded(log, file, begin).ok()?;
+        if is_stalled {
+            // Close the cached read handles. Reads open their segments again.
+            log.open_segments.forget_all();
+            return Some(self);
         }
-        self.begin(prepared, counters);
+        self.finish();
         None
     }
 
-    /// Creates the files. Can be repeated.
-    fn prepare(&self) -> io::Result<Prepared> {
-        let Self { log, file, checkpoint, .. } = self;
+    /// Creates the files and makes the header durable. Can be repeated after a shortage of file descriptors.
+    fn begin(&self, counters: &Counters) -> io::Result<()> {
+        let Self { log, file, header, checkpoint, .. } = self;
         if let Some(checkpoint) = checkpoint {
             let bytes = checkpoint.encode().ok_or_else(|| io::Error::other("the checkpoint is too large"))?;
             publish(&*log.vfs, &log.directory, FileKind::Checkpoint, file.number, &bytes)?;
         }
-        take_or_create(log, file.number)
-    }
-
-    fn begin(self, prepared: io::Result<Option<Prepared>>, counters: &Counters) {
-        let Self { log, file, header, mark, finished, dropped, index, .. } = self;
-        // The header implies that all earlier bytes are durable. Some of them may be durable only in the journal, and
-        // replay restores only the newest segment.
-        let settled = finished.iter().try_for_each(|before| guarded(&log, before, || before.settle()));
-        if settled.is_err() {
-            return;
-        }
-        let result = guarded(&log, &file, || {
-            let Some(Prepared { handle, written_to }) = prepared? else { return Ok(()) };
-            counters.count_bytes(header.len() as u64);
-            handle.write_all_at(&[IoSlice::new(&header)], 0)?;
+        if !log.recycling.lock().begin(log, file, header, counters)? {
+            let Prepared { handle, written_to } = take_or_create(log, file.number)?;
+            handle.write_all_at(&[IoSlice::new(header)], 0)?;
             counters.count_sync();
             handle.sync_data()?;
             file.begin(handle, written_to);
-            Ok(())
-        });
-        if result.is_err() {
-            return;
         }
+        counters.count_bytes(header.len() as u64);
+        Ok(())
+    }
+
+    fn finish(self) {
+        let Self { log, file, header, mark, finished, dropped, index, .. } = self;
+        finished.iter().for_each(|file| log.recycling.lock().note_sealed(&log, file));
         finished.iter().for_each(|file| log.evict_synced(file));
         finished.iter().chain(&dropped).for_each(|file| file.finish());
         log.synced(mark.generation, mark.through, file.number, header.len() as u64);

@@ -10,6 +10,7 @@ mod model;
 mod open_errors;
 mod reading;
 mod real_files;
+mod recycling;
 mod repair;
 mod replay;
 mod scripts;

@@ -20,8 +20,8 @@ impl PartitionReplica {
     #[must_use]
     pub fn may_overtake(&self, batch: &BatchHeader) -> bool {
         let has_no_sequence = |known: &ProducerEntry| known.epoch == batch.producer_epoch && known.next_sequence() < 0;
-        let accepts_any = self.machine.tracker().state().producer(batch.producer_id).is_none_or(has_no_sequence);
-        if !accepts_any || self.term() <= 1 {
+        let accepts_any = || self.machine.tracker().state().producer(batch.producer_id).is_none_or(has_no_sequence);
+        if self.term() <= 1 || !accepts_any() {
             return false;
         }
         let (key, mut awaited) =

@@ -47,12 +47,15 @@ pub(crate) async fn delete_old_records(member: Arc<Member>) {
     }
 }
 
-/// Applies the segment size and the segment time of its topic to a replica.
+/// Applies the segment settings of its topic to a replica.
 pub(super) fn limit_segments(state: &MetadataState, replica: &PartitionReplica) {
     if let GroupId::Partition(partition) = replica.raft().group_id()
         && let Some(topic) = state.topic(partition.topic)
     {
-        replica.limit_segments(topic.config.segment_bytes, state.topic_options(topic.id).segment_time());
+        let options = state.topic_options(topic.id);
+        replica.limit_segments(topic.config.segment_bytes, options.segment_time());
+        // A compaction pass needs the disk space of the segments that it has copied.
+        replica.allow_recycling(!options.is_compacted());
     }
 }
 

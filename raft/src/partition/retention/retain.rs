@@ -30,6 +30,11 @@ impl PartitionReplica {
         self.limit_spans(|spans| spans.of_topic = span);
     }
 
+    /// Lets the log reuse the files of trimmed segments, unless the disk is nearly full. Call this regularly on all replicas.
+    pub fn allow_recycling(&self, is_allowed: bool) {
+        self.raft.store().log().set_recycling(is_allowed && !self.raft.space().is_low());
+    }
+
     fn limit_spans(&self, change: impl FnOnce(&mut SegmentSpans)) {
         let mut spans = self.segment_spans.lock();
         change(&mut spans);
