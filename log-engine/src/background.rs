@@ -24,6 +24,8 @@ const SLOW_FROM: f64 = 1.2;
 const NOISE: Duration = Duration::from_millis(1);
 /// The number of undisturbed windows that are remembered.
 const BASELINE_WINDOWS: usize = 256;
+/// The newest of them also count on their own, so that the latencies of a burst do not excuse later work.
+const RECENT_WINDOWS: usize = 24;
 /// A step takes about this long at the current rate, because an append may have to wait for a whole step.
 const STEP_TIME: Duration = Duration::from_millis(5);
 const STEP_BYTES_MIN: usize = 128 << 10;
@@ -119,9 +121,10 @@ impl State {
     }
 
     fn is_slow(&self, latency: Duration) -> bool {
-        let as_slow =
-            self.baseline.iter().filter(|usual| usual.mul_f64(SLOW_FROM).max(**usual + NOISE) >= latency).count();
-        4 * as_slow <= self.baseline.len()
+        let is_as_slow = |usual: &&Duration| usual.mul_f64(SLOW_FROM).max(**usual + NOISE) >= latency;
+        let mut baselines =
+            [BASELINE_WINDOWS, RECENT_WINDOWS].into_iter().map(|count| self.baseline.iter().take(count));
+        baselines.any(|windows| windows.len() >= 4 * windows.filter(is_as_slow).count())
     }
 
     /// Ends the window if it is over, and adapts the rate.
@@ -193,6 +196,15 @@ mod tests {
     fn all_kinds_together_stay_below_the_rate_that_delays_appends() {
         let rates = run([CatchUp, Compaction, Scrub], 100, |rate| Some(if rate > 100 { 10 } else { 2 }));
         assert!(rates.iter().all(|rate| (12..33).contains(rate)), "{rates:?}");
+    }
+
+    #[test]
+    fn the_latency_of_an_earlier_burst_is_not_the_baseline() {
+        let (budget, began) = (BackgroundBudget::default(), Instant::now());
+        for window in 0..130 {
+            budget.note_append(100, if window < 100 { 200 } else { 2 } * MILLISECOND, began + window * WINDOW);
+        }
+        assert_eq!([2, 20].map(|ms| budget.0.lock().is_slow(ms * MILLISECOND)), [false, true]);
     }
 
     #[test]
