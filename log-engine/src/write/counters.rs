@@ -2,8 +2,14 @@
 
 use std::{
     sync::atomic::{AtomicU64, Ordering::Relaxed},
-    time::Duration,
+    time::{Duration, Instant},
 };
+
+use parking_lot::Mutex;
+
+/// The time after which the fastest sync is forgotten. A busy disk has many slow syncs in a row, and would get even busier if they
+/// sent more writes through the journal.
+const LATENCY_WINDOW: Duration = Duration::from_secs(1);
 
 /// Counters since the start of the threads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -47,6 +53,8 @@ pub(crate) struct Counters {
     sync_times: [AtomicU64; SYNC_TIME_BOUNDS_US.len() + 1],
     sync_time_us: AtomicU64,
     sync_latency_us: AtomicU64,
+    /// The start of the current window, and its fastest sync.
+    window: Mutex<Option<(Instant, u64)>>,
     /// Logs that are currently waiting for a file descriptor.
     pub(super) waiting: AtomicU64,
 }
@@ -83,11 +91,21 @@ impl Counters {
         let range = SYNC_TIME_BOUNDS_US.iter().take_while(|bound| us > **bound).count();
         self.sync_times[range].fetch_add(1, Relaxed);
         self.sync_time_us.fetch_add(us, Relaxed);
-        let latency = self.sync_latency_us.load(Relaxed);
-        self.sync_latency_us.store(us.min(latency + latency / 16 + 1), Relaxed);
+        self.note_latency(us, Instant::now());
     }
 
-    /// The time of the fastest recent syncs. It falls at once and rises slowly, so it reflects the disk rather than the load.
+    fn note_latency(&self, us: u64, now: Instant) {
+        let mut window = self.window.lock();
+        let (began, fastest) = window.get_or_insert((now, us));
+        *fastest = us.min(*fastest);
+        self.sync_latency_us.fetch_min(us, Relaxed);
+        if now >= *began + LATENCY_WINDOW {
+            self.sync_latency_us.store(*fastest, Relaxed);
+            *window = None;
+        }
+    }
+
+    /// The time of the fastest sync of this window and the last one, which reflects the disk rather than the load.
     pub(super) fn sync_latency(&self) -> Duration {
         Duration::from_micros(self.sync_latency_us.load(Relaxed))
     }
@@ -98,5 +116,24 @@ impl Counters {
 
     pub(super) fn count_bytes(&self, bytes: u64) {
         self.bytes.fetch_add(bytes, Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_busy_disk_is_not_taken_for_a_slow_one() {
+        let (counters, mut now) = (Counters::default(), Instant::now());
+        let mut after_syncs = |count, us| {
+            for _ in 0..count {
+                now += Duration::from_millis(1);
+                counters.note_latency(us, now);
+            }
+            counters.sync_latency().as_micros()
+        };
+        let phases = [(1_500, 100), (900, 5_000), (1_200, 2_000), (1, 100)];
+        assert_eq!(phases.map(|(count, us)| after_syncs(count, us)), [100, 100, 2_000, 100]);
     }
 }

@@ -21,8 +21,8 @@ use crate::{LogFailure, Shortage, VfsFile, journal::Piece, segment_file::Segment
 
 /// The step by which files grow, if their writes are small.
 pub(crate) const GROWTH_STEP: u64 = 512 << 10;
-/// Only writes smaller than this are followed by zeros. Larger ones gain nothing from them.
-const SMALL_WRITE_BELOW: u64 = 128 << 10;
+/// Only writes smaller than this are followed by zeros. For larger ones, writing the bytes twice costs more than the metadata.
+const SMALL_WRITE_BELOW: u64 = 32 << 10;
 
 static ZEROS: [u8; GROWTH_STEP as usize] = [0; GROWTH_STEP as usize];
 
