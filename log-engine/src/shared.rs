@@ -235,12 +235,12 @@ impl Shared {
         self.holes().retain(|hole| hole.path != path);
     }
 
-    /// Records damage to a segment file, once. Ignored if the file or the entries no longer belong to the log.
+    /// Records damage to a segment file, once. Ignored if the file or the entries no longer belong to an open log.
     pub(crate) fn report(&self, file: &Arc<SegmentFile>, hole: Hole) {
         // Hold both locks, in this order: a trim or repair that follows then finds the hole and removes it.
         let state = self.lock();
         let mut holes = self.holes();
-        if !state.has_file(file) || hole.lies_before(state.start.index) {
+        if self.is_closed() || !state.has_file(file) || hole.lies_before(state.start.index) {
             return;
         }
         if holes.len() < HOLES_MAX

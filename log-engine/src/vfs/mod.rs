@@ -1,8 +1,10 @@
 //! The file system abstraction, through which tests inject faults.
 
 mod real;
+mod reclaim;
 
 pub use real::{RealVfs, create_directory};
+pub(crate) use reclaim::TRUNCATION_STEP;
 
 use std::{
     fmt::Debug,
@@ -57,7 +59,7 @@ pub trait Vfs: Debug + Send + Sync {
     /// Any error from the file system.
     fn sync_directory(&self, directory: &Path) -> io::Result<()>;
 
-    /// Removes a file.
+    /// Removes a file. If it is a segment, its open handles may lose access to the contents.
     ///
     /// # Errors
     /// Any error from the file system.
@@ -103,6 +105,11 @@ pub trait VfsFile: Debug + Send + Sync {
     /// Advises the kernel that these bytes are unlikely to be read again soon. It may evict the synced ones from the
     /// page cache, and a few before the range. Does nothing on systems without such a call.
     fn will_not_need(&self, _bytes: Range<u64>) {}
+
+    /// Returns true if the file may have more than one name.
+    fn has_hard_links(&self) -> bool {
+        false
+    }
 
     /// The file's size.
     ///

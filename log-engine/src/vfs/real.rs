@@ -5,12 +5,12 @@ use std::{
     io::{self, IoSlice},
     num::NonZeroU64,
     ops::Range,
-    os::unix::fs::FileExt,
+    os::unix::fs::{FileExt, MetadataExt},
     path::Path,
     sync::Arc,
 };
 
-use super::{Vfs, VfsFile};
+use super::{Vfs, VfsFile, reclaim};
 use crate::{Shortage, format::is_log_file};
 
 /// The maximum number of slices per `pwritev` (`IOV_MAX` on Linux).
@@ -90,12 +90,12 @@ impl Vfs for RealVfs {
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        fs::remove_file(path)
+        reclaim::remove(path)
     }
 
     fn remove_directory(&self, directory: &Path) -> io::Result<()> {
         for name in self.list(directory)?.iter().filter(|name| is_log_file(name)) {
-            fs::remove_file(directory.join(name))?;
+            reclaim::remove(&directory.join(name))?;
         }
         let removed = if directory.is_symlink() {
             self.sync_directory(directory).and_then(|()| fs::remove_file(directory))
@@ -174,6 +174,10 @@ impl VfsFile for RealFile {
         {
             tracing::debug!(%error, "fadvise");
         }
+    }
+
+    fn has_hard_links(&self) -> bool {
+        !self.0.metadata().is_ok_and(|found| found.nlink() == 1)
     }
 
     fn size(&self) -> io::Result<u64> {

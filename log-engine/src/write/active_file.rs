@@ -12,10 +12,7 @@ use std::{
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::{VfsFile, format::BLOCK_BYTES};
-
-/// A stale tail is truncated in such steps, because a write has to wait for one.
-const TRUNCATION_STEP: u64 = 4 << 20;
+use crate::{VfsFile, format::BLOCK_BYTES, vfs::TRUNCATION_STEP};
 
 /// A file whose last bytes may still be in memory. Reads include them, and writes and syncs flush them.
 #[derive(Debug)]

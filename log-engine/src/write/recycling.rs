@@ -17,7 +17,7 @@ use super::{
     publish::{remove_if_present, unfinished},
 };
 use crate::{
-    LogFailure,
+    LogFailure, VfsFile,
     format::{BLOCK_BYTES, FileKind, RECYCLED_TRAILER},
     segment_file::SegmentFile,
     shared::Shared,
@@ -43,9 +43,12 @@ impl Recycling {
     pub(super) fn offer(&mut self, log: &Shared, number: u64) -> io::Result<()> {
         self.filled.retain(|began| began.elapsed() < RECENT);
         let path = FileKind::Segment.path(&log.directory, number);
-        let is_large =
-            || log.vfs.open_read_only(&path).and_then(|file| file.size()).is_ok_and(|size| size >= 2 * BLOCK_BYTES);
-        if !log.recycles.load(Relaxed) || self.spares.len() >= self.filled.len() || !is_large() {
+        let is_usable =
+            |file: Arc<dyn VfsFile>| !file.has_hard_links() && file.size().is_ok_and(|size| size >= 2 * BLOCK_BYTES);
+        if !log.recycles.load(Relaxed)
+            || self.spares.len() >= self.filled.len()
+            || !log.vfs.open_read_only(&path).is_ok_and(is_usable)
+        {
             return Ok(());
         }
         // A repair that began before the trim uses the same temporary name.

@@ -1,7 +1,12 @@
 //! The real file system makes the system calls for durability. Their effect cannot be tested here. But the kernel
 //! rejects them for some files, and that proves that they were made.
 
-use std::{io, path::Path, process::Command};
+use std::{
+    io,
+    path::Path,
+    process::Command,
+    time::{Duration, Instant},
+};
 
 use quorate_log_engine::{RealVfs, Vfs};
 
@@ -61,4 +66,22 @@ fn the_room_of_a_file_system_is_told() {
     let directory = tempfile::tempdir().unwrap();
     assert!(RealVfs.available_bytes(directory.path()).unwrap() > 0);
     assert!(RealVfs.available_bytes(&directory.path().join("none")).is_err());
+}
+
+#[test]
+fn a_deleted_segment_shrinks_unless_it_has_another_name() {
+    let (directory, size) = (tempfile::tempdir().unwrap(), 9 << 20);
+    let paths =
+        ["0.journal", "00000000000000000001.log", "00000000000000000002.log"].map(|name| directory.path().join(name));
+    let files = paths.each_ref().map(|path| RealVfs.create(path).unwrap());
+    files.iter().for_each(|file| file.truncate(size).unwrap());
+    std::fs::hard_link(&paths[1], directory.path().join("backup")).unwrap();
+    assert_eq!(files.each_ref().map(|file| file.has_hard_links()), [false, true, false]);
+    paths.iter().for_each(|path| RealVfs.remove_file(path).unwrap());
+    assert_eq!(RealVfs.list(directory.path()).unwrap(), ["backup"]);
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while files[2].size().unwrap() > 0 && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    assert_eq!(files.map(|file| file.size().unwrap()), [size, size, 0]);
 }

@@ -103,6 +103,10 @@ impl VfsFile for WatchedFile {
         self.inner.will_not_need(bytes);
     }
 
+    fn has_hard_links(&self) -> bool {
+        self.inner.has_hard_links()
+    }
+
     fn size(&self) -> io::Result<u64> {
         self.inner.size()
     }
