@@ -145,6 +145,8 @@ def replay(programs: Path, weed: Path, work: Path, stack: ExitStack) -> Figures:
     endpoint = f"http://{HOST}:{port}"
     cluster = Cluster(programs, work / "cluster", stack, "--archive s3://logs/prod", **(store.settings() | {"endpoint": endpoint}))
     fill_tiered(cluster, 1024)
+    # The store does not sync, so the kernel would write its files back during a measurement.
+    os.sync()
     cluster.call("topic create tail")
     chunks = [name for name in store.names("prod/") if "/chunks/" in name]
     size = sum(int(name.rsplit("/", 1)[1].split("-")[5], 16) for name in chunks)

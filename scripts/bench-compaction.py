@@ -7,7 +7,7 @@ In the environment:
     MEBIBYTES=1024     the size of the partition of 1 KiB records, half of which are superseded
     KEYS=20000000      the keys of the partition with many keys; the key map has 48 MiB for 20 million, and is scaled with them
     RUNS=3             rounds; a figure is the median of that many runs. The partition with many keys is compacted once
-    PARTS              some of pass, keys, rates and latency [all of them]
+    PARTS              some of pass, keys, rates, latency and busy [all of them]
     BENCH_DIR          a directory on the disk to measure [BIN_DIR]; some 15 GB are needed there for a while
     BENCH_JSON         the file for the results [BIN_DIR/bench-compaction.json]
 """
@@ -61,6 +61,7 @@ ROWS = {
     "consume none": ("reading after a pass, MB/s", "plain topic", "at least 0.9"),
     "consume lz4": ("reading after a pass with LZ4, MB/s", "plain topic", "at least 0.9"),
     "latency": ("p99 of appends during a paced pass, ms", "no pass", "at most 2"),
+    "busy": ("the same at half of the highest load, ms", "no pass", "at most 1.5"),
 }
 
 
@@ -165,6 +166,21 @@ class Bench:
             running.result()
         return {"latency": (p99_ms(during), p99_ms(without))}
 
+    def busy(self) -> Figures:
+        """Compares the median p99 of short runs on another topic: during a pass, and before and after it."""
+        with self.fresh(lambda work: QuorateSystem(self.programs, work, MAP_BYTES, is_paced=True)) as system, ThreadPoolExecutor() as pool:
+            load(system, "measured", self.records)
+            system.json("topic", "create", "busy", "--partitions", "4")
+            rate = int(system.json("bench", "produce", "--topic", "busy", "--seconds", "3")["messages_per_s"] / 2)
+            command = f"bench latency --topic busy --rate {rate} --seconds 2 --warm-up 200ms".split()
+            runs = (system.json(*command)["ack_ms"]["p99"] for _ in itertools.count())
+            before = list(itertools.islice(runs, 3))
+            running = pool.submit(system.compact, "measured", 2 * self.records.keys)
+            during = [next(runs), *itertools.takewhile(lambda _: not running.done(), itertools.islice(runs, 7))]
+            running.result()
+            time.sleep(SETTLE_SECONDS)
+            return {"busy": (statistics.median(during), statistics.median([*before, *itertools.islice(runs, 3)]))}
+
 
 def load(system: System, topic: str, records: Records) -> None:
     system.create(topic, records.configs())
@@ -210,7 +226,7 @@ def main() -> None:
         sys.exit(__doc__)
     programs = Path(sys.argv[1]).resolve()
     rounds, mebibytes, keys = number("RUNS", 3, 1), number("MEBIBYTES", 1024, 8), number("KEYS", KEYS, 100_000)
-    known = {"pass": Bench.half_dead, "keys": Bench.many_keys, "rates": Bench.rates, "latency": Bench.latency}
+    known = {"pass": Bench.half_dead, "keys": Bench.many_keys, "rates": Bench.rates, "latency": Bench.latency, "busy": Bench.busy}
     parts = os.environ.get("PARTS", " ".join(known)).split()
     if not parts or not set(parts) <= set(known):
         sys.exit(f"bench-compaction: PARTS is {' '.join(parts) or 'empty'}; name some of {' '.join(known)}")

@@ -4,7 +4,8 @@
     scripts/bench-sweep.py BIN_DIR [BIN_DIR|kafka]...
 
 In the environment:
-    CASES                  some of 1 to 9, bulk, tls, backlog, retention and distant [all of them]
+    CASES                  some of 1 to 9, bulk, tls, backlog, curve, retention and distant [all of them]
+    PLOT                   an SVG file for the case `curve`; needs gnuplot [none]
     RUN_SECONDS=10         the duration of each phase
     RETENTION_SECONDS=1200 the duration of the full load in the case `retention`
     BENCH_DIR              a directory on the disk to measure [the system's temporary directory]; some 20 GB are needed there for a while
@@ -12,6 +13,7 @@ In the environment:
 
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -33,6 +35,8 @@ SECONDS, RETENTION_SECONDS = int(os.environ.get("RUN_SECONDS", "10")), int(os.en
 RECORD_BYTES, REPLICAS, LIGHT_RATE, KAFKA_WARM_UP_SECONDS = 1024, 3, 1000, 60
 # Quorate throttles consumers only of records that are older than 10 s.
 BACKLOG_AGE_SECONDS = 11
+# The loads of the case `curve`, in MB/s. Closer to a system's maximum, its latency would only show that the CPUs are saturated.
+CURVE_LOADS, CURVE_UP_TO = (2, 5, 10, 15, 20, 30, 40, 55, 70, 100, 150, 200, 300), 0.7
 # The optimizing compiler would take a core from the servers for most of a run.
 JAVA = ["java", "-Xmx2G", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
 
@@ -60,6 +64,7 @@ CASES = {
     "bulk": Case(2, 4, "sdk", 4, "keyed"),
     "tls": Case(),
     "backlog": Case(),
+    "curve": Case(),
     "retention": Case(partitions=4),
     "distant": Case(),
 }
@@ -70,6 +75,7 @@ class Sweep:
         self.quorate, self.kept = programs / "quorate", programs.parent / "kafka-clients"
         self.java = [*JAVA, "-cp", packages.classes(CLIENTS / "apache-kafka", self.kept)]
         self.environment = os.environ | packages.prepare(CLIENTS / "confluent-kafka", self.kept)[1]
+        self.curves: dict[str, str] = {}
 
     def tool(self, system: System, name: str, line: str) -> str:
         return run(*self.java, f"org.apache.kafka.tools.{name}", "--bootstrap-server", system.servers(), *line.split())
@@ -83,7 +89,7 @@ class Sweep:
         program = [*self.java, SOURCES / "Load.java"] if case.client == "java" else [sys.executable, SOURCES / "load.py"]
         command = [*program, system.servers(topic == "tls"), topic, str(case.producers), case.keys, *(f"{a}:{b}" for a, b in phases)]
         environment = self.environment | ({"CA": str(system.certificate)} if topic == "tls" else {})
-        done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=RETENTION_SECONDS + 3 * SECONDS + 600)
+        done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=sum(b for _, b in phases) + 600)
         expect(done.returncode == 0, f"the producer has failed: {done.stderr.strip()}")
         return [json.loads(line) for line in done.stdout.splitlines() if line.startswith("{")]
 
@@ -95,6 +101,21 @@ class Sweep:
             time.sleep(5)
             output = self.tool(system, "ConsumerPerformance", f"--topic backlog --num-records {records} --timeout 60000")
             return float(output.split()[-1]) * RECORD_BYTES / 1e6, light.result()[-1]
+
+    def trace_curve(self, system: System, case: Case, highest: float) -> None:
+        phases = [(load * 10**6 // RECORD_BYTES, SECONDS) for load in CURVE_LOADS if load <= CURVE_UP_TO * highest]
+        # The first phase warms up the client.
+        results = self.load(system, "curve", case, *phases[-1:], *phases)[1:]
+        name = "Kafka" if system.is_kafka else f"build-{len(self.curves) + 1}" if "Quorate" in self.curves else "Quorate"
+        self.curves[name] = "".join(f"{at['mb_per_s']:.1f} {at['ack_ms']['p50']:.1f} {at['ack_ms']['p99']:.1f}\n" for at in results)
+        print(f"{name}: MB/s, p50 and p99 in ms\n{self.curves[name]}", end="", file=sys.stderr)
+
+    def plot(self, file: str) -> None:
+        data = f'names = "{" ".join(self.curves)}"\n$points << END\n' + "\n\n".join(self.curves.values()) + "END\n"
+        script = data + (SOURCES / "curve.gnuplot").read_text()
+        done = subprocess.run(["gnuplot"], input=script, capture_output=True, text=True, timeout=60)
+        expect(done.returncode == 0, f"gnuplot has failed: {done.stderr.strip()}")
+        Path(file).write_text(done.stdout)
 
     def measure(self, system: System, name: str, case: Case, seconds: int) -> str:
         retention = f"--config retention.bytes={256 << 20} --config segment.bytes={64 << 20}" * (name == "retention")
@@ -108,6 +129,8 @@ class Sweep:
         syncs, writes, written = ((now - then) / stored_mb for then, now in zip(before, system.disk_counters(), strict=True))
         if name == "backlog":
             mb_per_s, light = self.drain(system, case, records)
+        if name == "curve":
+            self.trace_curve(system, case, mb_per_s)
         system.set_sync_delay(0)
         self.tool(system, "TopicCommand", f"--delete --topic {name}")
         p50, p99 = light["ack_ms"]["p50"], light["ack_ms"]["p99"]
@@ -128,6 +151,8 @@ def main() -> None:
     systems, names = sys.argv[1:], os.environ.get("CASES", " ".join(CASES)).split()
     if not systems or not Path(systems[0], "quorate").is_file() or not set(names) <= set(CASES):
         sys.exit(__doc__)
+    if "PLOT" in os.environ and not shutil.which("gnuplot"):
+        sys.exit("bench-sweep: PLOT needs gnuplot, which is not installed: apt-get install gnuplot-nox")
     # A signal ends the script by an exception, so that the servers are stopped.
     for code in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(code, lambda code, _: sys.exit(128 + code))
@@ -137,6 +162,8 @@ def main() -> None:
         for group in filter(None, ([name for name in names if (name == "distant") == is_distant] for is_distant in (False, True))):
             for system in systems:
                 sweep.run(system, group)
+        if "PLOT" in os.environ and sweep.curves:
+            sweep.plot(os.environ["PLOT"])
     except (Failed, Missing, OSError, subprocess.TimeoutExpired) as failed:
         sys.exit(f"bench-sweep: {failed}")
 
