@@ -5,7 +5,7 @@
 //! node's [`LogEngine`] write and sync them, and then invoke a callback. Appends that queue up during one `fdatasync`
 //! share the next.
 //!
-//! *Architecture invariant:* the bytes of a log are never overwritten. A truncation starts a new segment, whose header
+//! *Architecture invariant:* the frames of a segment are never overwritten. A truncation starts a new segment, whose header
 //! records where its predecessor ends; recovery ignores the stale frames after that position. A repair
 //! ([`Log::repair`]) writes a new file next to the damaged segment, verifies it and then replaces the segment.
 //!

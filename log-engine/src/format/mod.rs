@@ -4,7 +4,7 @@
 //!
 //! | file | contents | created |
 //! |---|---|---|
-//! | `N.log` | a segment: its header ([`SegmentHeader`]), then frames ([`FrameHeader`]), then zeros | at the roll to it |
+//! | `N.log` | a segment: its header ([`SegmentHeader`]), then frames ([`FrameHeader`]), then zeros or stale bytes | at the roll to it |
 //! | `N.index` | the sparse index of a sealed segment ([`SparseIndex`]) | after the roll away from it |
 //! | `N.checkpoint` | the caller's state before the segment's first entry ([`Checkpoint`]) | after the roll to it |
 //! | `….new` | an incomplete file: an index, a checkpoint, a repaired segment or a spare | renamed when complete |

@@ -149,9 +149,10 @@ pub struct SegmentInspection {
     pub frames: FrameCounts,
     /// Zeros at the end of the file, written ahead.
     pub zero_bytes: u64,
-    /// In the active segment: bytes after the last intact frame, except the zeros written ahead.
+    /// In the active segment: bytes after the last intact frame, except the zeros written ahead. In a recycled file, only those in
+    /// the same block.
     pub torn_bytes: u64,
-    /// In other segments: truncated bytes after the end.
+    /// Other bytes after the end: truncated frames, or the old contents of a recycled file.
     pub stale_bytes: u64,
     /// The number of points in its sparse index.
     pub index: SideFile<usize>,

@@ -10,7 +10,7 @@ use std::{
 use super::{
     InspectOptions, InspectedFrame,
     chain::{Head, Link},
-    report::{Damage, FrameCounts, SegmentInspection, SegmentSpan, SegmentState, SideFile},
+    report::{Damage, FrameCounts, SegmentInspection, SegmentSpan, SegmentState, SideFile, Tail},
     segment_path, side_files,
     totals::Totals,
 };
@@ -99,11 +99,12 @@ impl Inspector<'_> {
                     let indexes = extent.base_index..next.map_or(extent.base_index, |(index, _)| index);
                     self.damaged(&segment.path, 0, indexes, &format!("damaged segment header: {reason}"));
                 }
-                let known = self.totals.damage.len();
+                let (known, left_out) = (self.totals.damage.len(), self.totals.damage_left_out);
                 self.walk(&*file, extent, ending, &mut segment)?;
                 // A running node may have trimmed the segment, and overwritten its file.
                 if self.totals.damage.len() > known && self.open(&mut segment)?.is_none() {
                     self.totals.damage.truncate(known);
+                    (self.totals.damage_left_out, self.totals.tail) = (left_out, Tail::Clean);
                     return Ok(None);
                 }
                 self.side_damage(&segment);

@@ -24,7 +24,7 @@ pub(super) struct Totals {
     pub(super) frames: FrameCounts,
     pub(super) tail: Tail,
     pub(super) damage: Vec<Damage>,
-    damage_left_out: u64,
+    pub(super) damage_left_out: u64,
     pub(super) in_motion: bool,
 }
 

@@ -18,8 +18,8 @@ use crate::format::is_log_file;
 
 /// The bytes that one truncation frees.
 pub(crate) const TRUNCATION_STEP: u64 = 2 << 20;
-/// Each queued file holds a descriptor. Further deletions wait.
-const QUEUED_MAX: usize = 16;
+/// Each queued file holds a descriptor. Further ones are freed at once, so that no deletion waits for those of other logs.
+const QUEUED_MAX: usize = 64;
 
 /// Deleted files, with their directories. If the thread cannot start, each is closed, which frees it at once.
 static QUEUE: LazyLock<SyncSender<(File, PathBuf)>> = LazyLock::new(|| {
@@ -38,7 +38,7 @@ pub(super) fn remove(path: &Path) -> io::Result<()> {
     let file = is_large.then(|| File::options().write(true).open(path).ok()).flatten();
     fs::remove_file(path)?;
     if let Some(deleted) = file.zip(path.parent().map(Path::to_owned)) {
-        _ = QUEUE.send(deleted);
+        _ = QUEUE.try_send(deleted);
     }
     Ok(())
 }
@@ -50,7 +50,8 @@ fn shrink(file: &File, directory: &Path) -> io::Result<()> {
         return Ok(());
     }
     // A crash must not restore the name of a truncated file. The directory may have been deleted too.
-    File::open(directory).or_else(|error| File::open(directory.parent().ok_or(error)?))?.sync_all()?;
+    File::open(if directory.try_exists()? { directory } else { directory.parent().unwrap_or(directory) })?
+        .sync_all()?;
     for step in (0..metadata.len().div_ceil(TRUNCATION_STEP)).rev() {
         let began = Instant::now();
         file.set_len(step * TRUNCATION_STEP)?;

@@ -23,7 +23,7 @@ use crate::{
     shared::Shared,
 };
 
-/// Trimmed bytes stay on the disk for at most this long.
+/// An open log keeps trimmed bytes for at most this long.
 const LIFETIME: Duration = Duration::from_secs(60);
 /// A log keeps as many spares as it has filled segments in this time, so it overwrites them within their lifetime.
 const RECENT: Duration = Duration::from_secs(30);
@@ -43,8 +43,9 @@ impl Recycling {
     pub(super) fn offer(&mut self, log: &Shared, number: u64) -> io::Result<()> {
         self.filled.retain(|began| began.elapsed() < RECENT);
         let path = FileKind::Segment.path(&log.directory, number);
+        let sizes = 2 * BLOCK_BYTES..=log.segment_bytes().saturating_mul(2);
         let is_usable =
-            |file: Arc<dyn VfsFile>| !file.has_hard_links() && file.size().is_ok_and(|size| size >= 2 * BLOCK_BYTES);
+            |file: Arc<dyn VfsFile>| !file.has_hard_links() && file.size().is_ok_and(|size| sizes.contains(&size));
         if !log.recycles.load(Relaxed)
             || self.spares.len() >= self.filled.len()
             || !log.vfs.open_read_only(&path).is_ok_and(is_usable)

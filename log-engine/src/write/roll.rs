@@ -4,6 +4,7 @@
 //! before anything else is written to the segment: a segment with frames but without an intact header is therefore
 //! damaged, not half-created. Creating the file and syncing its directory is slow, so the maintenance thread does it
 //! ahead of time. A roll without a truncation then costs the log two syncs, and does not delay the thread's other logs.
+//! [Recycling](super::recycling) adds two more.
 
 use std::{
     io::{self, IoSlice},

@@ -83,7 +83,7 @@ struct Tail {
     frames: Vec<u64>,
     /// The segments and bytes of the durable `Survivors` and `Compaction` entries in the whole log.
     copies: Vec<(u64, Range<u64>)>,
-    /// Bytes of a torn write that the next open would cut off; 0 if it would refuse the log.
+    /// Torn and stale bytes that the next open would cut off; 0 if it would refuse the log.
     torn_bytes: u64,
 }
 
@@ -106,7 +106,9 @@ fn tail(vfs: &dyn Vfs, directory: &Path) -> Result<Tail, String> {
     let inspected = inspected.map_err(|error| format!("{}: {error}", directory.display()))?;
     tail.copies.retain(|(segment, bytes)| *segment < tail.segment || bytes.end <= tail.durable);
     if let Some(NextOpen::Opens { torn_bytes, .. }) = inspected.next_open {
-        tail.torn_bytes = torn_bytes;
+        let active =
+            inspected.segments.iter().find(|segment| segment.state == quorate_log_engine::SegmentState::Active);
+        tail.torn_bytes = torn_bytes + active.map_or(0, |active| active.stale_bytes);
     }
     Ok(tail)
 }
