@@ -11,8 +11,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bytes::Bytes;
-use quorate_record::crc32c;
+use bytes::{Bytes, BytesMut};
+use quorate_record::crc32c_append;
 
 use super::{
     Admission, JournalOptions, WriteSizes, at,
@@ -26,6 +26,9 @@ use crate::{
     shared::Shared,
     write::{Counters, zeros_to_step},
 };
+
+/// Copying a smaller part of a round costs less than a checksum call and a slice of its own.
+const COPIED_BELOW: usize = 4 << 10;
 
 static ZEROS: [u8; PAGE as usize] = [0; PAGE as usize];
 
@@ -242,14 +245,14 @@ impl Journal {
     }
 
     fn write_round(&mut self, pieces: &[Piece<'_>], counters: &Counters) -> io::Result<()> {
-        // Copying the small parts costs less than a checksum call and a slice for each.
-        let mut body = Vec::with_capacity(pieces.iter().map(|piece| self.size(piece) as usize).sum());
-        pieces.iter().for_each(|piece| self.put_piece(piece, &mut body));
-        let (bytes, checksum) = (body.len() as u32, crc32c(&body));
+        let body = self.encode(pieces);
+        let bytes = body.iter().map(|part| part.len() as u32).sum();
+        let checksum = body.iter().fold(0, |checksum, part| crc32c_append(checksum, part));
         let needed_from = self.status().needed_from();
         let round = RoundHead { salt: self.salt, number: self.next, needed_from, bytes, checksum };
         let head = round.encode();
-        let mut slices = vec![IoSlice::new(&head), IoSlice::new(&body)];
+        let mut slices = vec![IoSlice::new(&head)];
+        slices.extend(body.iter().map(|part| IoSlice::new(part)));
         slices.push(IoSlice::new(&ZEROS[..(round.size() - ROUND_HEAD_SIZE as u64 - u64::from(bytes)) as usize]));
         let end = self.position + round.size();
         if end > self.written_to {
@@ -274,17 +277,28 @@ impl Journal {
         Ok(())
     }
 
-    fn put_piece(&self, piece: &Piece<'_>, body: &mut Vec<u8>) {
-        let path = self.admission.log_path(piece.log).unwrap_or_default();
-        let head = PieceHead {
-            segment: piece.file.number,
-            position: piece.position,
-            path_bytes: path.len() as u32,
-            bytes: piece.bytes as u32,
-        };
-        body.extend_from_slice(&head.encode());
-        body.extend_from_slice(path);
-        piece.parts.iter().for_each(|part| body.extend_from_slice(part));
+    fn encode(&self, pieces: &[Piece<'_>]) -> Vec<Bytes> {
+        let capacity = pieces.iter().map(|piece| (self.size(piece) as usize).min(COPIED_BELOW)).sum();
+        let (mut body, mut copied) = (Vec::new(), BytesMut::with_capacity(capacity));
+        for piece in pieces {
+            let path = self.admission.log_path(piece.log).unwrap_or_default();
+            let head = PieceHead {
+                segment: piece.file.number,
+                position: piece.position,
+                path_bytes: path.len() as u32,
+                bytes: piece.bytes as u32,
+            };
+            copied.extend_from_slice(&head.encode());
+            copied.extend_from_slice(path);
+            for part in piece.parts {
+                match part.len() < COPIED_BELOW {
+                    true => copied.extend_from_slice(part),
+                    false => body.extend([copied.split().freeze(), part.clone()]),
+                }
+            }
+        }
+        body.push(copied.freeze());
+        body
     }
 
     /// Schedules a sync of the segments of these closed logs. Otherwise their files would stay open until the region is
