@@ -179,6 +179,8 @@ fn what_goes_through_the_journal_is_followed_by_no_zeros() {
     wait(&node.append(0, "small")).unwrap();
     assert!(size() < 1_000, "{} bytes for a quiet log", size());
     wait(&node.append(0, &"large".repeat(20_000))).unwrap();
+    assert!(size() < 101_000, "{} bytes: a large write would reach the disk twice", size());
+    wait(&node.append(0, &"medium".repeat(4_000))).unwrap();
     assert!(size() > 500_000, "{} bytes: its sync would commit metadata each time", size());
 }
 
