@@ -1,14 +1,11 @@
 //! The real file system makes the system calls for durability. Their effect cannot be tested here. But the kernel
 //! rejects them for some files, and that proves that they were made.
 
-use std::{
-    io,
-    path::Path,
-    process::Command,
-    time::{Duration, Instant},
-};
+use std::{io, path::Path, process::Command};
 
 use quorate_log_engine::{RealVfs, Vfs};
+
+use crate::journal::until;
 
 fn is_invalid(result: io::Result<()>) -> bool {
     result.is_err_and(|error| error.kind() == io::ErrorKind::InvalidInput)
@@ -79,9 +76,6 @@ fn a_deleted_segment_shrinks_unless_it_has_another_name() {
     assert_eq!(files.each_ref().map(|file| file.has_hard_links()), [false, true, false]);
     paths.iter().for_each(|path| RealVfs.remove_file(path).unwrap());
     assert_eq!(RealVfs.list(directory.path()).unwrap(), ["backup"]);
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while files[2].size().unwrap() > 0 && Instant::now() < deadline {
-        std::thread::sleep(Duration::from_millis(1));
-    }
+    until("the last file is freed", || files[2].size().unwrap() == 0);
     assert_eq!(files.map(|file| file.size().unwrap()), [size, size, 0]);
 }

@@ -1,15 +1,15 @@
 //! Reuse of trimmed files. All batches have the same size, so stale frames begin exactly where new ones do.
 
-use std::{
-    path::Path,
-    time::{Duration, Instant},
-};
+use std::path::Path;
 
 use quorate_log_engine::{
     Frame, InspectOptions, Inspection, LogFailure, NextOpen, OpenError, SEGMENT_HEADER_SIZE, Tail, inspect,
 };
 
-use crate::support::{DIRECTORY, Fixture, PowerCut, batch, image, wait};
+use crate::{
+    journal::until,
+    support::{DIRECTORY, Fixture, PowerCut, batch, image, wait},
+};
 
 const RECORDS: u64 = 80;
 const PER_SEGMENT: u64 = 5;
@@ -105,12 +105,10 @@ fn sealed_and_erased_segments_have_no_stale_bytes_even_after_a_power_failure() {
 
 #[test]
 fn trimmed_bytes_expire_without_further_appends() {
-    let (fixture, deadline) = (recycling(), Instant::now() + Duration::from_secs(50));
+    let fixture = recycling();
     fixture.log().set_recycling(false);
-    while fixture.disk.bytes(&fixture.newest_segment()).ends_with(b"RECYCLED") {
-        assert!(Instant::now() < deadline);
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    let active = fixture.newest_segment();
+    until("the stale tail is truncated", || !fixture.disk.bytes(&active).ends_with(b"RECYCLED"));
     assert_eq!(files_with_trimmed_records(&fixture), 0);
     append(&fixture).unwrap();
     check_entries(&fixture, 3 * PER_SEGMENT + 2);
@@ -135,14 +133,11 @@ fn a_stale_tail_is_no_torn_write_and_hides_no_damage() {
 fn a_roll_into_a_spare_waits_for_file_descriptors() {
     // With one, the roll stalls after the rename.
     for free in [0, 1] {
-        let (mut fixture, deadline) = (three_full_segments(false), Instant::now() + Duration::from_secs(50));
+        let mut fixture = three_full_segments(false);
         trim(&fixture).unwrap();
         fixture.disk.set_open_files_max(Some(fixture.disk.open_files() + free));
         let done = fixture.append_later(vec![entry(3 * PER_SEGMENT)]);
-        while fixture.engine.stats().writers.waiting_logs == 0 {
-            assert!(Instant::now() < deadline);
-            std::thread::sleep(Duration::from_millis(1));
-        }
+        until("the roll stalls", || fixture.engine.stats().writers.waiting_logs > 0);
         fixture.disk.set_open_files_max(None);
         wait(&done).unwrap();
         fixture.power_cut_and_open(PowerCut::LoseAll).unwrap();

@@ -120,7 +120,7 @@ impl Node {
 }
 
 /// Waits until something has happened in the background.
-fn until(what: &str, has_happened: impl Fn() -> bool) {
+pub(crate) fn until(what: &str, has_happened: impl Fn() -> bool) {
     let begun = Instant::now();
     while !has_happened() {
         assert!(begun.elapsed() < Duration::from_secs(60), "{what}: not within a minute");
