@@ -90,8 +90,9 @@ impl Inspector<'_> {
                     Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
                     other => other,
                 };
-                let torn = torn_bytes(file, position, size)?;
-                if torn == 0 && (nonzero_end(file, position, size)? == position || !was_durable()?) {
+                let written_end = nonzero_end(file, position, size)?;
+                let torn = torn_bytes(file, position, written_end)?;
+                if torn == 0 && (written_end == position || !was_durable()?) {
                     end = Some(position);
                     break;
                 }
@@ -148,7 +149,7 @@ impl Inspector<'_> {
         let from = end_position.min(size);
         let behind = nonzero_end(file, from, size)?.max(from) - from;
         segment.zero_bytes = size - from - behind;
-        segment.torn_bytes = if ending == Ending::Open { torn_bytes(file, from, size)?.min(behind) } else { 0 };
+        segment.torn_bytes = if ending == Ending::Open { torn_bytes(file, from, from + behind)? } else { 0 };
         segment.stale_bytes = behind - segment.torn_bytes;
         Ok(())
     }

@@ -43,8 +43,9 @@ pub(crate) fn torn_bytes(file: &dyn VfsFile, end: u64, size: u64) -> io::Result<
 /// mark pages clean that never reached the disk. Returns the number of bytes torn and the number rewritten.
 pub(super) fn rewrite_tail(file: &dyn VfsFile, size: u64, scanned: &SegmentScan) -> io::Result<(u64, u64)> {
     // Zeros after the end are not a torn tail. They were written ahead and are kept.
-    let torn = torn_bytes(file, scanned.end, size)?;
-    if nonzero_end(file, scanned.end, size)? > scanned.end {
+    let written_end = nonzero_end(file, scanned.end, size)?;
+    let torn = torn_bytes(file, scanned.end, written_end)?;
+    if written_end > scanned.end {
         file.truncate(scanned.end)?;
     }
     let from = scanned.durable_position.min(scanned.end) / ALIGNMENT * ALIGNMENT;
