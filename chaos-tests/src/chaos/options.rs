@@ -19,6 +19,8 @@ use crate::{harness::NodeKind, history::ClientKind};
 
 /// The topics of a run, each with its number of partitions, which a simulated run may lower. All have three replicas.
 pub const TOPICS: [(&str, u32); 3] = [("orders", 4), ("shop/audit", 4), ("shop/payments", 4)];
+/// The only one of these topics whose records are deleted.
+pub(super) const TRIMMED: u32 = 2;
 /// The number and the name of the compacted topic, which has its own clients and checks.
 pub(super) const COMPACTED: u32 = TOPICS.len() as u32;
 const COMPACTED_NAME: &str = "shop/prices";

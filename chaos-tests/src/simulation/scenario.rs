@@ -157,14 +157,14 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
         ("CHAOS_NODE_JOURNAL_REGION_BYTES", one_of(random, &[32 << 10, 64 << 10, 256 << 10])),
         ("CHAOS_NODE_SYNC_MICROS", one_of(random, &[0, 1_000, 10_000])),
     ];
-    // Only large segments are damaged.
+    // Only large segments are damaged or recycled.
     let has_damage = nemeses.contains(&NemesisKind::Damage);
     let simulated = Simulated {
         settings: settings.map(|(name, value)| (name.to_owned(), value.to_string())).to_vec(),
         partitions: one_of(random, if is_light { &[1; 5] } else { &[1, 1, 1, 2, 4] }),
         // Each new segment begins with a checkpoint, from which a restarted replica recovers its state.
         segment_time: one_of(random, &[None, None, Some(100), Some(1_000)])
-            .filter(|_| !has_damage)
+            .filter(|_| !has_damage && !nemeses.contains(&NemesisKind::Trim))
             .map(Duration::from_millis),
         latency: Duration::from_millis(one_of(random, &[0, 0, 1, 5])),
         has_bulk_writes: (random.chance(1, 3) && !is_light) || has_damage,

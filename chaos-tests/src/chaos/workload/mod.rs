@@ -42,6 +42,7 @@ pub(super) use transactions::Transactions;
 use super::{
     cluster::{ChaosCluster, KafkaServers, partitions},
     defects::Defects,
+    nemesis::NemesisKind,
     options::{RunOptions, TOPICS},
 };
 use crate::history::{ClientKind, PartitionKey, Recorder};
@@ -49,6 +50,7 @@ use crate::history::{ClientKind, PartitionKey, Recorder};
 /// Clients have process numbers. Lasting idempotent producers begin at 0, the others at these numbers.
 const PLAIN_FROM: u32 = 20;
 const BULK: u32 = 40;
+const TRIMMING: u32 = 41;
 const CONDITIONAL_FROM: u32 = 50;
 const CONSUMERS_FROM: u32 = 100;
 const END_READERS_FROM: u32 = 200;
@@ -210,6 +212,11 @@ impl Workload {
         }
         if options.simulated.as_ref().is_some_and(|simulated| simulated.has_bulk_writes) {
             workload.producers.push(producers::start_bulk(start.process(BULK, &workload.stop_sending)).await?);
+        }
+        if options.simulated.is_some() && options.nemeses.contains(&NemesisKind::Trim) {
+            workload
+                .producers
+                .extend(producers::start_trimming(start.process(TRIMMING, &workload.stop_sending)).await?);
         }
         if clients.contains(&ClientKind::Kafka) {
             workload.add_kafka(&start).await?;

@@ -13,7 +13,8 @@ use super::{Process, TIMEOUT, crashable::CrashableClient, paced};
 use crate::{
     chaos::{
         cluster::{connect, partitions, topic_name},
-        options::TOPICS,
+        nemesis::trim,
+        options::{TOPICS, TRIMMED},
     },
     history::{Call, Outcome, PartitionKey, Value},
 };
@@ -42,6 +43,9 @@ const LIFE_MS: (u64, u64) = (500, 4_000);
 const BULK_PACE: Duration = Duration::from_millis(20);
 const BULK_BURST_MAX: u64 = 100;
 const BULK_BATCH_BYTES: usize = 64 << 10;
+/// The interval at which the trimming producer deletes records, and their share.
+const TRIM_INTERVAL: Duration = Duration::from_secs(2);
+const TRIM_PERCENT: u64 = 50;
 
 /// The records that a producer sends.
 #[derive(Clone, Copy)]
@@ -50,6 +54,8 @@ enum Load {
     Mixed(Duration),
     /// Long bursts of long records to one partition of each topic.
     Bulk,
+    /// The same bursts to a single partition.
+    BulkTo(PartitionKey),
 }
 
 /// Starts a producer that fills segments quickly with few requests.
@@ -57,6 +63,22 @@ pub(super) async fn start_bulk(process: Process) -> Result<JoinHandle<()>, Strin
     let [.., delivery_timeout] = DELIVERY_TIMEOUTS;
     let producers = build_with(&process, true, delivery_timeout, BULK_BATCH_BYTES).await?;
     Ok(tokio::spawn(produce(process, producers, delivery_timeout, Load::Bulk)))
+}
+
+/// Starts a bulk producer that also deletes old records, as retention would, so that the logs recycle their files during the faults.
+pub(super) async fn start_trimming(mut process: Process) -> Result<[JoinHandle<()>; 2], String> {
+    let ([.., delivery_timeout], partition) = (DELIVERY_TIMEOUTS, PartitionKey { topic: TRIMMED, index: 0 });
+    let producers = build_with(&process, true, delivery_timeout, BULK_BATCH_BYTES).await?;
+    let admin = connect(&process.servers, TIMEOUT).await?;
+    let producing = tokio::spawn(produce(process.clone(), producers, delivery_timeout, Load::BulkTo(partition)));
+    let trimming = tokio::spawn(async move {
+        while process.pause(TRIM_INTERVAL).await {
+            if let Err(why) = trim(&admin, &process.recorder, partition, TRIM_PERCENT).await {
+                tracing::debug!(why, "a trim failed");
+            }
+        }
+    });
+    Ok([producing, trimming])
 }
 
 pub(super) async fn start(
@@ -127,6 +149,7 @@ async fn produce(mut process: Process, producers: Vec<Producer>, delivery_timeou
     let (pace, burst_max, partitions): (_, _, Vec<PartitionKey>) = match load {
         Load::Mixed(pace) => (pace, BURST_MAX, partitions().collect()),
         Load::Bulk => (BULK_PACE, BULK_BURST_MAX, partitions().filter(|partition| partition.index == 0).collect()),
+        Load::BulkTo(partition) => (BULK_PACE / 2, BULK_BURST_MAX, vec![partition]),
     };
     let mut pace = interval(paced(pace));
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -142,7 +165,7 @@ async fn produce(mut process: Process, producers: Vec<Producer>, delivery_timeou
         for _ in 0..=random.below(burst_max) {
             let value = match load {
                 Load::Mixed(_) => Value { process: process.number, number },
-                Load::Bulk => Value::long(process.number, number),
+                Load::Bulk | Load::BulkTo(_) => Value::long(process.number, number),
             };
             number += 1;
             let record = Record::new(value.encode(), TIMESTAMP_MS);

@@ -15,7 +15,7 @@ use super::{Injector, PAUSE};
 use crate::{
     chaos::{
         cluster::{partitions, topic_name},
-        options::SEGMENT_BYTES,
+        options::{SEGMENT_BYTES, TRIMMED},
         replica_logs::{log_directory, segment_files, segment_number},
         workload::{FAULTS, outcome},
     },
@@ -23,8 +23,6 @@ use crate::{
     history::{Call, Outcome, PartitionKey, Recorder, Value},
 };
 
-/// The only topic whose records these faults delete.
-const TOPIC: u32 = 2;
 /// The shares of a partition's records that may be deleted, in percent.
 const PERCENT: [u64; 3] = [50, 90, 100];
 /// Written to a partition so that its logs seal their current segments. Twice a segment, since the last one may be new and empty.
@@ -46,7 +44,7 @@ impl Injector<'_> {
     /// segments, deletes all records, and waits until the other nodes have removed these segments.
     pub(super) async fn outrun(&mut self, node: u64) -> Result<(), String> {
         let (admin, recorder) = (self.admin.clone(), self.recorder);
-        let topic = topic_name(TOPIC)?;
+        let topic = topic_name(TRIMMED)?;
         let info = self.meanwhile(admin.topic(&topic)).await.map_err(|error| error.to_string())?;
         // The current last segment, by log.
         let (mut concerned, mut last) = (Vec::new(), BTreeMap::new());
@@ -56,7 +54,7 @@ impl Injector<'_> {
             if of_node.is_empty() {
                 continue;
             }
-            concerned.push(PartitionKey { topic: TOPIC, index: partition.index });
+            concerned.push(PartitionKey { topic: TRIMMED, index: partition.index });
             for replica in others {
                 let of = self.cluster.nodes.get(replica.node.0 as usize - 1).ok_or("unknown node")?;
                 let log = log_directory(&of.data_dir, replica.id);
@@ -94,7 +92,7 @@ impl Injector<'_> {
 }
 
 fn deleted_from() -> impl Iterator<Item = PartitionKey> {
-    partitions().filter(|partition| partition.topic == TOPIC)
+    partitions().filter(|partition| partition.topic == TRIMMED)
 }
 
 /// The numbers of a log's first and last segment, if there are any.
