@@ -7,6 +7,8 @@ use std::{
     io::{self, IoSlice},
     ops::Range,
     sync::Arc,
+    thread,
+    time::Instant,
 };
 
 use bytes::Bytes;
@@ -58,9 +60,13 @@ impl ActiveFile {
                 return Ok(());
             }
             let size = stale_end.saturating_sub(TRUNCATION_STEP).max(used);
+            let began = Instant::now();
             self.file.truncate(size)?;
             *stale_end = size;
-            MutexGuard::bump(&mut stale_end);
+            if size > used {
+                // Freeing blocks can delay all syncs of the file system, so it gets at most half of the time.
+                MutexGuard::unlocked(&mut stale_end, || thread::sleep(began.elapsed()));
+            }
         }
     }
 

@@ -1,6 +1,7 @@
-//! The maintenance thread of a node, which performs all file writes and removals other than appends. No append waits
-//! for it. A failed job is retried later or is not needed. The one exception: if a new segment file cannot be created
-//! for a reason other than a shortage, the log is poisoned.
+//! The maintenance thread of a node, which performs all file writes and removals other than appends. A log waits for it
+//! only while it works on that log's next or [recycled](super::recycling) file. A failed job is retried later or is not
+//! needed. The log is poisoned only if its stale tail cannot be truncated, or if a new segment file cannot be created
+//! for a reason other than a shortage.
 
 use std::{
     collections::BTreeMap,
