@@ -4,7 +4,7 @@
     scripts/bench-sweep.py BIN_DIR [BIN_DIR|kafka]...
 
 In the environment:
-    CASES                  some of 1 to 9, bulk, tls, backlog, curve, retention and distant [all of them]
+    CASES                  some of 1 to 11, bulk, tls, backlog, curve, retention and distant [all of them]
     PLOT                   an SVG file for the case `curve`; needs gnuplot [none]
     RUN_SECONDS=10         the duration of each phase
     RETENTION_SECONDS=1200 the duration of the full load in the case `retention`
@@ -61,6 +61,8 @@ CASES = {
     "7": Case(10, 1, "sdk", 50, "keyed"),
     "8": Case(10, 100, "java", 1, "keyed"),
     "9": Case(10, 1000, "librdkafka", 1, "unkeyed"),
+    "10": Case(2, 1000, "java", 50, "keyed"),
+    "11": Case(2, 4, "java", 1, "unkeyed"),
     "bulk": Case(2, 4, "sdk", 4, "keyed"),
     "tls": Case(),
     "backlog": Case(),
