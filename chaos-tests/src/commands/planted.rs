@@ -4,7 +4,7 @@ use std::{io, num::NonZero, ops::ControlFlow, path::PathBuf, process::ExitCode};
 
 use clap::{Args, builder::PossibleValuesParser, builder::TypedValueParser};
 use quorate_chaos_tests::{
-    chaos::LastingFault,
+    chaos::{LastingFault, nemesis::NemesisKind},
     history::ClientKind,
     simulation::{Limits, Run, SECONDS, Simulator, scenario},
 };
@@ -82,7 +82,9 @@ fn signs(bug: PlantedBug) -> &'static [&'static str] {
         PlantedBug::RejoinUnderOldId => {
             &["replica-divergence", "rejoined under the same id", "did not complete a request"]
         }
-        PlantedBug::JournalReusedUnsynced => &["lost-write", "unseen", "inconsistent-offsets", "whose disk is intact"],
+        PlantedBug::JournalReusedUnsynced | PlantedBug::LargeWriteUnsynced | PlantedBug::RecycledHeaderUnsynced => {
+            &["lost-write", "unseen", "inconsistent-offsets", "whose disk is intact"]
+        }
         PlantedBug::PlacementSkipsNewNode => &["is not spread over all healthy nodes"],
         PlantedBug::TasksFromStaleMetadata => &["reported that nothing moves"],
         PlantedBug::RebalanceEndsDespiteJoin => &["replicas are not balanced"],
@@ -124,6 +126,14 @@ fn signs(bug: PlantedBug) -> &'static [&'static str] {
         PlantedBug::RebuildDeletesFiles => &["the files of a failed disk were deleted"],
         PlantedBug::RejoinKeepsId => &["the damaged node has a new ID"],
         PlantedBug::NoProbation => &["leadership has returned too early"],
+    }
+}
+
+/// Returns the faults of a bug that needs a combination which few seeds choose.
+fn nemeses(bug: PlantedBug) -> Vec<NemesisKind> {
+    match bug {
+        PlantedBug::RecycledHeaderUnsynced => vec![NemesisKind::Trim, NemesisKind::PowerCut],
+        _ => Vec::new(),
     }
 }
 
@@ -201,6 +211,7 @@ fn search_all(arguments: &Arguments, output: Format) -> io::Result<Vec<Row>> {
         let (has_key_streams, has_archive) = (Some(bug.needs_key_streams()), Some(bug.needs_archive()));
         let limits = Limits {
             seconds: SECONDS,
+            nemeses: nemeses(bug),
             lasting: lasting(bug),
             clients,
             has_transactions,

@@ -37,6 +37,10 @@ pub enum PlantedBug {
     /// See [`what`](Self::what).
     JournalReusedUnsynced,
     /// See [`what`](Self::what).
+    LargeWriteUnsynced,
+    /// See [`what`](Self::what).
+    RecycledHeaderUnsynced,
+    /// See [`what`](Self::what).
     PlacementSkipsNewNode,
     /// See [`what`](Self::what).
     TasksFromStaleMetadata,
@@ -136,7 +140,7 @@ pub enum PlantedBug {
 
 impl PlantedBug {
     /// All bugs.
-    pub const ALL: [Self; 60] = [
+    pub const ALL: [Self; 62] = [
         Self::AckBeforeSync,
         Self::VoteBeforeSync,
         Self::DedupLostOnFailover,
@@ -149,6 +153,8 @@ impl PlantedBug {
         Self::OffsetFromLogIndex,
         Self::RejoinUnderOldId,
         Self::JournalReusedUnsynced,
+        Self::LargeWriteUnsynced,
+        Self::RecycledHeaderUnsynced,
         Self::PlacementSkipsNewNode,
         Self::TasksFromStaleMetadata,
         Self::RebalanceEndsDespiteJoin,
@@ -215,6 +221,8 @@ impl PlantedBug {
             Self::OffsetFromLogIndex => "offset-from-log-index",
             Self::RejoinUnderOldId => "rejoin-under-old-id",
             Self::JournalReusedUnsynced => "journal-reused-unsynced",
+            Self::LargeWriteUnsynced => "large-write-unsynced",
+            Self::RecycledHeaderUnsynced => "recycled-header-unsynced",
             Self::PlacementSkipsNewNode => "placement-skips-new-node",
             Self::TasksFromStaleMetadata => "tasks-from-stale-metadata",
             Self::RebalanceEndsDespiteJoin => "rebalance-ends-despite-join",
@@ -308,6 +316,8 @@ impl PlantedBug {
             Self::OffsetFromLogIndex => "acknowledgments contain the log index of the batch instead of its offset",
             Self::RejoinUnderOldId => "a node that has lost its disk rejoins under its old id",
             Self::JournalReusedUnsynced => "the journal is overwritten before its data is synced in the segments",
+            Self::LargeWriteUnsynced => "a write that bypasses the journal completes without a sync",
+            Self::RecycledHeaderUnsynced => "a recycled file gets its new name before its header is synced",
             Self::PlacementSkipsNewNode => "a new topic gets no replicas on a node that has just started",
             Self::TasksFromStaleMetadata => "a restarted node lists tasks from the metadata it had at shutdown",
             Self::RebalanceEndsDespiteJoin => "a rebalance ends although a node has joined since the last plan",

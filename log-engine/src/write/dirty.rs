@@ -98,6 +98,10 @@ impl Dirty {
     }
 
     pub(super) fn sync(&self, counters: &Counters) -> Result<(), LogFailure> {
+        #[cfg(feature = "planted-bugs")]
+        if quorate_planted_bugs::PlantedBug::LargeWriteUnsynced.is_planted() {
+            return Ok(());
+        }
         guarded(&self.log, &self.file, || {
             counters.count_sync();
             let began = Instant::now();

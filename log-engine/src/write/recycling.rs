@@ -96,7 +96,7 @@ impl Recycling {
                 .write_all_at(&[IoSlice::new(&RECYCLED_TRAILER)], size.saturating_sub(RECYCLED_TRAILER.len() as u64))?;
             handle.write_all_at(&[IoSlice::new(&block)], 0)?;
             counters.count_sync();
-            handle.sync_data()?;
+            sync_header(&*handle)?;
             // The rename replaces a file that was created ahead.
             log.prepare().ready = None;
             log.vfs.rename(path, &file.path)?;
@@ -137,4 +137,12 @@ impl Recycling {
         }
         Ok(())
     }
+}
+
+fn sync_header(spare: &dyn VfsFile) -> io::Result<()> {
+    #[cfg(feature = "planted-bugs")]
+    if quorate_planted_bugs::PlantedBug::RecycledHeaderUnsynced.is_planted() {
+        return Ok(());
+    }
+    spare.sync_data()
 }
