@@ -78,6 +78,7 @@ class Sweep:
         self.java = [*JAVA, "-cp", packages.classes(CLIENTS / "apache-kafka", self.kept)]
         self.environment = os.environ | packages.prepare(CLIENTS / "confluent-kafka", self.kept)[1]
         self.curves: dict[str, str] = {}
+        self.has_failed = False
 
     def tool(self, system: System, name: str, line: str) -> str:
         return run(*self.java, f"org.apache.kafka.tools.{name}", "--bootstrap-server", system.servers(), *line.split())
@@ -138,15 +139,22 @@ class Sweep:
         p50, p99 = light["ack_ms"]["p50"], light["ack_ms"]["p99"]
         return f"{mb_per_s:7.1f} {p50:7.1f} {p99:7.1f} {syncs:8.1f} {writes:9.1f} {written / 1e6:6.2f}"
 
-    def run(self, label: str, names: list[str]) -> None:
+    def run(self, label: str, names: list[str]) -> list[str]:
+        """Runs cases on a new cluster until one fails. Returns the remaining ones."""
         with ExitStack() as stack:
             system = System(label, self.kept, stack, is_distant=names == ["distant"])
             if system.is_kafka:
                 self.measure(system, "warm", Case(), KAFKA_WARM_UP_SECONDS)
-            for name in names:
+            for count, name in enumerate(names, 1):
                 case, seconds = CASES[name], RETENTION_SECONDS if name == "retention" else SECONDS
                 what = f"{name:9} {case.sync_ms:7} {case.partitions:10} {case.producers:3} {case.client:10} {case.keys:7}"
-                print(what, self.measure(system, name, case, seconds), label, flush=True)
+                try:
+                    print(what, self.measure(system, name, case, seconds), label, flush=True)
+                except (Failed, subprocess.TimeoutExpired) as failed:
+                    print(f"bench-sweep: case {name} of {label}: {failed}", file=sys.stderr)
+                    self.has_failed = True
+                    return names[count:]
+        return []
 
 
 def main() -> None:
@@ -161,13 +169,16 @@ def main() -> None:
     print("CASE      SYNC MS PARTITIONS PRODUCERS      RECORDS    MB/S  P50 MS  P99 MS SYNCS/MB WRITES/MB  BYTES SYSTEM")
     try:
         sweep = Sweep(Path(systems[0]).resolve())
-        for group in filter(None, ([name for name in names if (name == "distant") == is_distant] for is_distant in (False, True))):
+        for is_distant in (False, True):
             for system in systems:
-                sweep.run(system, group)
+                remaining = [name for name in names if (name == "distant") == is_distant]
+                while remaining:
+                    remaining = sweep.run(system, remaining)
         if "PLOT" in os.environ and sweep.curves:
             sweep.plot(os.environ["PLOT"])
     except (Failed, Missing, OSError, subprocess.TimeoutExpired) as failed:
         sys.exit(f"bench-sweep: {failed}")
+    sys.exit(int(sweep.has_failed))
 
 
 if __name__ == "__main__":
