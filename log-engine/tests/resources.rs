@@ -114,8 +114,10 @@ fn read(log: &Log, index: u64, bytes_max: usize) -> Vec<Frame> {
 
 /// The minimum number of allocations that `run` makes in several tries. Containers grow now and then, and threads may
 /// or may not meet.
-fn allocations(mut run: impl FnMut()) -> usize {
+fn allocations(engine: &LogEngine, log: &Log, mut run: impl FnMut()) -> usize {
     let counts = (0..41).map(|_| {
+        // An append that finds the previous one's sync task still running allocates no new task.
+        settle(engine, log);
         let before = HEAP.stats();
         run();
         let after = HEAP.stats();
@@ -142,10 +144,9 @@ fn appends_and_reads_allocate_nothing_for_a_record() {
         let (directory, engine) = (tempfile::tempdir().unwrap(), engine());
         let log = open(&engine, directory.path(), 256 << 20);
         let batch = batch_of(record_count);
-        let appended = allocations(|| append(&log, &batch, record_count as u64));
-        settle(&engine, &log);
+        let appended = allocations(&engine, &log, || append(&log, &batch, record_count as u64));
         let mut index = 0;
-        let read = allocations(|| {
+        let read = allocations(&engine, &log, || {
             let frames = read(&log, index, 0);
             assert_eq!((frames.len(), frames[0].index), (1, index));
             index = (index + 1) % (log.next_index() - 1);
