@@ -74,14 +74,15 @@ impl Operator<'_> {
             if fault.is_damage() {
                 victim = self.rejoin(fault, victim).await?;
             }
+            // After a later rejoin, the replicas are already moving to other nodes. A few may all go to others that are as empty.
+            let must_refill = victim != old && began.elapsed() < REBUILD_AFTER && replicas.len() >= self.members.len();
             if is_rebuilt {
                 tokio::select! {
                     rebuilt = self.wait_for_full_strength(old) => rebuilt?,
                     outage = self.first_outage() => return Err(format!("during the rebuild: {outage}")),
                 }
                 self.steps.push(format!("full strength after {:.1} s", began.elapsed().as_secs_f64()));
-                // A few replicas may all go to other nodes that are as empty.
-                if victim != old && replicas.len() >= self.members.len() && self.replicas_on(victim).await?.is_empty() {
+                if must_refill && self.replicas_on(victim).await?.is_empty() {
                     return Err("the node was not refilled after it had rejoined".to_owned());
                 }
                 self.survive_another_failure(victim).await?;
