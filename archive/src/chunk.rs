@@ -159,6 +159,10 @@ impl StoredChunk {
         format!("{}/{}", directory_of(self.place.partition), self.name.text())
     }
 
+    pub(crate) fn url(&self) -> String {
+        format!("{}/{}", self.place.archive.url(), self.path())
+    }
+
     /// Downloads the whole chunk. It must have the `expected` hash and follow the chunk with the hash `after`, if given.
     ///
     /// # Errors
@@ -167,10 +171,18 @@ impl StoredChunk {
         let (archive, path, name) = (&self.place.archive, self.path(), self.name);
         let bytes = archive.get(&path, None).await?;
         let (chunk, hash) = archive.compute(&path, move || Chunk::decode(bytes, name, expected)).await?;
+        self.check_follows(&chunk, after).map(|()| (chunk, hash))
+    }
+
+    /// Checks that its contents follow the chunk with the hash `after`, if given.
+    ///
+    /// # Errors
+    /// If they do not.
+    pub fn check_follows(&self, chunk: &Chunk, after: Option<Hash>) -> Result<(), ArchiveError> {
         if after.is_some() && after != chunk.previous.map(|previous| previous.hash) {
-            return Err(archive.damaged(&path, "it does not continue the hash chain"));
+            return Err(self.place.archive.damaged(&self.path(), "it does not continue the hash chain"));
         }
-        Ok((chunk, hash))
+        Ok(())
     }
 
     /// Copies the chunk to the directory of another partition, and reads it back.

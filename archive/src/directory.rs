@@ -98,10 +98,13 @@ impl Store for Directory {
         })
     }
 
-    fn list(&self, directory: String, _: String) -> BoxFuture<'_, io::Result<Vec<String>>> {
-        self.run(directory, |cluster, path| match fs::read_dir(path) {
+    fn list(&self, directory: String, after: String) -> BoxFuture<'_, io::Result<Vec<String>>> {
+        self.run(directory, move |cluster, path| match fs::read_dir(path) {
             Err(error) if error.kind() == ErrorKind::NotFound && cluster.is_dir() => Ok(Vec::new()),
-            entries => entries?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect(),
+            entries => {
+                let names = entries?.map(|entry| io::Result::Ok(entry?.file_name().to_string_lossy().into_owned()));
+                names.filter(|name| !name.as_ref().is_ok_and(|name| *name <= after)).collect()
+            }
         })
     }
 

@@ -1,71 +1,81 @@
-//! The list of points, and the choice of one for a restore.
+//! Finds points by their names. Summaries divide the listing, so that a search reads only a part of it.
+
+use std::ops::RangeInclusive;
 
 use quorate_archive_format::{name_of, numbers_of};
 
-use crate::{Archive, ArchiveError, PointName, point::POINTS};
+use crate::{Archive, ArchiveError, Hash, PointName, point::POINTS};
 
 /// The directory of an empty object that names the oldest round from which a restore is possible.
 pub(crate) const HORIZONS: &str = "horizons";
 
-/// The points of an archive.
-#[derive(Clone, Debug)]
-pub struct History {
-    /// Oldest first. A deposed metadata leader may have written a point that the next one does not continue: it is left out.
-    pub(crate) points: Vec<PointName>,
-    /// The points that are left out. A restore may have chosen one before that was known.
-    abandoned: Vec<PointName>,
-    /// Points before this round remain only because later ones need them.
-    pub(crate) horizon: u64,
-}
+impl Archive {
+    /// Returns the oldest round that can be restored. Earlier points remain only because later ones need them.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub async fn horizon(&self) -> Result<u64, ArchiveError> {
+        let horizons = self.list(HORIZONS, "").await?;
+        Ok(horizons.iter().filter_map(|name| numbers_of(name)).map(|[round]| round).max().unwrap_or(0))
+    }
 
-/// The point to restore.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Target {
-    /// The newest point, which must be whole.
-    Newest,
-    /// The newest whole point up to this time, in milliseconds since 1970.
-    Time(i64),
-    /// The point with this hash.
-    Hash(String),
-}
+    /// Lists the points of some rounds, oldest first. A deposed metadata leader may have written a point that the next one
+    /// does not continue: it is left out.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub async fn points(&self, rounds: RangeInclusive<u64>) -> Result<Vec<PointName>, ArchiveError> {
+        let mut points = Vec::<PointName>::new();
+        for name in self.list_rounds(POINTS, rounds).await?.iter().rev().filter_map(|name| PointName::parse(name)) {
+            // A point has no predecessor if it was written before the earlier ones were copied here.
+            if points.last().is_none_or(|next| name.round <= next.previous || next.previous == 0) {
+                points.push(name);
+            }
+        }
+        points.reverse();
+        Ok(points)
+    }
 
-impl History {
-    /// The points that can be restored, oldest first.
-    #[must_use]
-    pub fn kept(&self) -> &[PointName] {
-        &self.points[self.points.partition_point(|point| point.round < self.horizon)..]
+    /// Lists all points that can be restored, oldest first.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub async fn kept(&self) -> Result<Vec<PointName>, ArchiveError> {
+        self.points(self.horizon().await?..=u64::MAX).await
     }
 
     /// Returns the point of a round.
     ///
     /// # Errors
     /// If it is missing.
-    pub fn point_of(&self, archive: &Archive, round: u64) -> Result<PointName, ArchiveError> {
-        let found = self.points.binary_search_by_key(&round, |point| point.round);
-        let found =
-            found.ok().map(|at| &self.points[at]).or_else(|| self.abandoned.iter().find(|point| point.round == round));
-        found.copied().ok_or_else(|| archive.missing(&format!("{POINTS}/{}-*", name_of(&[round]))))
+    pub async fn point_of(&self, round: u64) -> Result<PointName, ArchiveError> {
+        self.points(round..=round).await?.pop().ok_or_else(|| self.missing_point(round))
     }
-}
 
-impl Archive {
-    /// Lists the points.
+    pub(crate) fn missing_point(&self, round: u64) -> ArchiveError {
+        self.missing(&format!("{POINTS}/{}-*", name_of(&[round])))
+    }
+
+    /// Returns the newest kept point whose time `is_early` enough, and that `is_allowed`.
     ///
     /// # Errors
-    /// If the storage fails.
-    pub async fn history(&self) -> Result<History, ArchiveError> {
-        let horizons = self.list(HORIZONS, "").await?;
-        let horizon = horizons.iter().filter_map(|name| numbers_of(name)).map(|[round]| round).max().unwrap_or(0);
-        let (mut points, mut abandoned) = (Vec::<PointName>::new(), Vec::new());
-        for name in self.list(POINTS, "").await?.iter().rev().filter_map(|name| PointName::parse(name)) {
-            if points.last().is_none_or(|next| name.round <= next.previous) {
-                points.push(name);
-            } else {
-                abandoned.push(name);
+    /// If the store fails.
+    pub async fn newest(
+        &self,
+        is_early: impl Fn(i64) -> bool,
+        is_allowed: impl Fn(PointName) -> bool,
+    ) -> Result<Option<PointName>, ArchiveError> {
+        let horizon = self.horizon().await?;
+        let bounds = self.summaries(horizon).await?;
+        let early = bounds.iter().rposition(|bound| is_early(bound.time_ms)).map_or(0, |at| at + 1);
+        for at in (0..=early).rev() {
+            let first = bounds[..at].last().map_or(horizon, |bound| bound.round);
+            let points = self.points(first..=bounds.get(at).map_or(u64::MAX, |bound| bound.round)).await?;
+            if let Some(found) = points.into_iter().rfind(|point| is_early(point.time_ms) && is_allowed(*point)) {
+                return Ok(Some(found));
             }
         }
-        points.reverse();
-        Ok(History { points, abandoned, horizon })
+        Ok(None)
     }
 
     /// Checks that a point exists, without reading it.
@@ -80,66 +90,7 @@ impl Archive {
     ///
     /// # Errors
     /// If the point cannot be read.
-    pub async fn hash_of(&self, name: PointName) -> Result<crate::Hash, ArchiveError> {
-        Ok(self.point(name, None).await?.1)
-    }
-
-    /// Chooses a point.
-    ///
-    /// # Errors
-    /// If there is no such point, or the newest one is partial.
-    pub async fn choose(&self, history: &History, target: &Target) -> Result<PointName, ArchiveError> {
-        let not_found = |what: &str| ArchiveError::NotFound(format!("the archive {} has {what}", self.url()));
-        let mut newest_first = history.kept().iter().rev().copied();
-        match target {
-            Target::Time(time_ms) => {
-                newest_first.find(|point| point.is_whole && point.time_ms <= *time_ms).ok_or_else(|| {
-                    not_found("no whole point up to that time; list its points with `quorate-node archive list`")
-                })
-            }
-            Target::Hash(hash) => {
-                let mut error =
-                    not_found("no readable point with that hash; list its points with `quorate-node archive list`");
-                for point in newest_first {
-                    match self.hash_of(point).await {
-                        Ok(found) if found.to_string().eq_ignore_ascii_case(hash) => return Ok(point),
-                        Err(newer @ ArchiveError::Unsupported(_)) => error = newer,
-                        _ => {}
-                    }
-                }
-                Err(error)
-            }
-            Target::Newest => match newest_first.next() {
-                Some(newest) if newest.is_whole => Ok(newest),
-                Some(_) => Err(not_found(
-                    "a newest point that is partial; list its points with `quorate-node archive list`, and choose one with \
-                     --restore-point or --restore-to",
-                )),
-                None => Err(not_found("no point")),
-            },
-        }
-    }
-
-    /// Returns the newest kept point that `is_allowed`, and whose catalog is accepted.
-    ///
-    /// # Errors
-    /// If a point cannot be read.
-    pub async fn newest_with(
-        &self,
-        history: &History,
-        is_allowed: impl Fn(&PointName) -> bool,
-        accepts: impl Fn(&[u8]) -> bool,
-    ) -> Result<Option<PointName>, ArchiveError> {
-        let mut candidate = None;
-        for name in history.points.iter().rev().copied() {
-            candidate = candidate.or(Some(name).filter(|name| is_allowed(name) && name.round >= history.horizon));
-            // A catalog is valid from its point until the next one that has a catalog.
-            if let Some(catalog) = self.point(name, None).await?.0.catalog
-                && let Some(found) = candidate.take().filter(|_| accepts(&catalog))
-            {
-                return Ok(Some(found));
-            }
-        }
-        Ok(None)
+    pub async fn hash_of(&self, name: PointName) -> Result<Hash, ArchiveError> {
+        Ok(self.point(name).await?.1)
     }
 }

@@ -9,6 +9,7 @@ mod cache;
 mod chunk;
 mod directory;
 mod history;
+mod inventory;
 mod listing;
 mod locations;
 mod pace;
@@ -16,20 +17,22 @@ mod pack;
 mod point;
 mod reader;
 mod store;
+mod summary;
 mod sweep;
 mod verify;
 
 pub use chunk::{Chunk, StoredChunk};
 pub use directory::Directory;
-pub use history::{History, Target};
+pub use inventory::{Inventory, Needs};
 pub use listing::Chunks;
 pub use locations::Archives;
 pub use pace::Pace;
-pub use pack::{Piece, Tail, Track};
+pub use pack::{Piece, Pieces, Tail, Track};
 pub use point::{Contents, PointName, Snapshot};
 pub use quorate_archive_format::{Chain, Change, ChunkName, ChunkRef, Hash, OBJECT_BYTES_MAX, Owner, Position, Times};
 pub use reader::{Reader, Seek, StoredBlock};
 pub use store::{Archive, ArchiveError, MARKER, Operation, Store, Traffic};
+pub use summary::{Lifetime, TopicsOf};
 pub use verify::Report;
 
 #[cfg(test)]
@@ -37,7 +40,11 @@ mod tests {
     #[test]
     fn the_stored_types_are_as_written_down() {
         use quorate_layout::{assert_pinned, layout};
-        assert_pinned("stored-types.txt", [layout::<crate::point::Point>(), layout::<crate::chunk::Header>()].concat());
+        assert_pinned(
+            "stored-types.txt",
+            [layout::<crate::point::Point>(), layout::<crate::chunk::Header>(), layout::<crate::summary::Summary>()]
+                .concat(),
+        );
     }
 
     /// The layout cannot distinguish these two numbers.

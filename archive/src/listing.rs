@@ -33,7 +33,7 @@ pub(crate) async fn follow(
     places: &[Arc<Place>],
     last: ChunkName,
     known: Option<ChunkName>,
-    is_first: impl Fn(ChunkName) -> bool,
+    mut is_first: impl FnMut(ChunkName) -> bool,
 ) -> Result<Chunks, ArchiveError> {
     let unset =
         || ArchiveError::NotFound("neither archive.url nor archive.restore_from is set; set it again".to_owned());
@@ -101,20 +101,17 @@ pub(crate) async fn follow(
 
 impl Archives {
     /// Returns the chunks that the track of a point in `archive` needs.
-    ///
-    /// # Errors
-    /// If a store fails, or a chunk is missing.
-    pub async fn chunks_of(
+    pub(crate) async fn chunks_of(
         &self,
         archive: &Archive,
         partition: PartitionId,
         track: &Track,
-    ) -> Result<Vec<StoredChunk>, ArchiveError> {
-        let Some(last) = track.chain.last else { return Ok(Vec::new()) };
+    ) -> Result<Chunks, ArchiveError> {
+        let Some(last) = track.chain.last else { return Ok(Chunks::default()) };
         let mut places = self.places(Owner { cluster: archive.cluster, partition }, &track.chain.origins);
         places.retain(|place| (place.archive.cluster, place.partition) != (archive.cluster, partition));
         places.insert(0, Arc::new(Place { archive: archive.clone(), partition }));
-        follow(&places, last.name, None, |name| track.needs_nothing_before(name)).await?.complete()
+        follow(&places, last.name, None, track.first_needed()).await
     }
 
     /// Returns the chunks that a chain needs from its origins, and the number of the first ones that its owner has a copy of.
@@ -130,8 +127,8 @@ impl Archives {
         let Some((last, _)) = chain.released else { return Ok(Default::default()) };
         let mut places = self.places(Owner { cluster: own.cluster, partition }, &chain.origins);
         places.rotate_left(1);
-        let is_first = |name: ChunkName| name.has_checkpoint && name.offset <= log_start_offset;
-        let mut chunks = follow(&places, last.name, None, is_first).await?.complete()?;
+        let track = Track { chain: chain.clone(), start_max: (u64::MAX, log_start_offset), ..Track::default() };
+        let mut chunks = follow(&places, last.name, None, track.first_needed()).await?.complete()?;
         chunks.retain(|chunk| (chunk.place.archive.cluster, chunk.place.partition) != (own.cluster, partition));
         let copies = own.list(&directory_of(partition), "").await?;
         let copied = chunks.iter().take_while(|chunk| copies.binary_search(&chunk.name.text()).is_ok()).count();

@@ -6,7 +6,8 @@ use parking_lot::Mutex;
 use quorate_cluster_config::{ArchiveConfig, ClusterId};
 
 use crate::{
-    Archive, ArchiveError, Directory, Operation, Owner, Store, Traffic, chunk::Place, reader::Caches, store::Location,
+    Archive, ArchiveError, Directory, Operation, Owner, Store, Traffic, chunk::Place, point::POINTS, reader::Caches,
+    store::Location,
 };
 
 /// A node's access to archives: that of its cluster, and that from which the cluster was restored.
@@ -56,6 +57,24 @@ impl Archives {
         Some(Archive::new(self.source.as_ref()?.0.clone(), cluster))
     }
 
+    /// Returns the archive of an earlier cluster, from the first location that has it.
+    ///
+    /// # Errors
+    /// If neither has it.
+    pub async fn find(&self, cluster: ClusterId) -> Result<Archive, ArchiveError> {
+        let mut why = String::new();
+        for archive in [self.source(cluster), self.own(cluster)].into_iter().flatten() {
+            match archive.newest(|_| true, |_| true).await {
+                Ok(Some(_)) => return Ok(archive),
+                Ok(None) => {}
+                Err(error) => why = format!(" ({error})"),
+            }
+        }
+        Err(ArchiveError::NotFound(format!(
+            "cannot find the archive of cluster {cluster}{why}; set archive.restore_from to it on all nodes, and restart them"
+        )))
+    }
+
     /// Returns all archives that `archive.restore_from` selects.
     ///
     /// # Errors
@@ -63,13 +82,17 @@ impl Archives {
     pub async fn sources(&self) -> Result<Vec<Archive>, ArchiveError> {
         let unset = || ArchiveError::NotFound("archive.restore_from is not set".to_owned());
         let (location, named) = self.source.as_ref().ok_or_else(unset)?;
-        let listed = location.list("", "").await?;
+        let listed = location.list("", "", None).await?;
+        if named.is_none() && listed.iter().any(|name| name == POINTS) {
+            return Ok(vec![Archive::new(location.clone(), Archive::RENAMED)]);
+        }
         let clusters =
             listed.iter().filter_map(|name| cluster_named(name)).filter(|id| named.is_none_or(|named| named == *id));
         let found: Vec<_> = clusters.map(|cluster| Archive::new(location.clone(), cluster)).collect();
         if found.is_empty() {
             let of = named.map(|cluster| format!(" of cluster {cluster}")).unwrap_or_default();
-            let advice = "check the path, and that it is mounted";
+            let advice =
+                "check the path, and that it is mounted; if a cluster's directory was renamed, give that directory";
             return Err(ArchiveError::NotFound(format!("{} contains no archive{of}; {advice}", location.url)));
         }
         Ok(found)

@@ -3,16 +3,17 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use futures::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
 use quorate_archive_format::{name_of, numbers_of, seal, unseal};
 use quorate_cluster_config::PartitionId;
 use serde::{Deserialize, Serialize};
 
-use crate::{Archive, ArchiveError, Hash, History, Piece, Track};
+use crate::{Archive, ArchiveError, Hash, Piece, Track, store::READ_AT_ONCE};
 
 pub(crate) const POINTS: &str = "points";
-
-/// The time after which a point is full again, so that earlier ones can be deleted.
-const FULL_INTERVAL_MS: i64 = 3_600_000;
 
 /// The name of a point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,16 +29,21 @@ pub struct PointName {
 }
 
 impl PointName {
-    pub(crate) fn parse(name: &str) -> Option<Self> {
+    /// Parses the last segment of an object key.
+    #[must_use]
+    pub fn parse(name: &str) -> Option<Self> {
         let [round, time_ms, is_whole, previous] = numbers_of(name)?;
         Some(Self { round, time_ms: time_ms.cast_signed(), is_whole: is_whole != 0, previous })
     }
 
+    /// Returns the last segment of its object key. These sort like the rounds.
+    #[must_use]
+    pub fn text(self) -> String {
+        name_of(&[self.round, self.time_ms.cast_unsigned(), self.is_whole.into(), self.previous])
+    }
+
     pub(crate) fn path(self) -> String {
-        format!(
-            "{POINTS}/{}",
-            name_of(&[self.round, self.time_ms.cast_unsigned(), self.is_whole.into(), self.previous])
-        )
+        format!("{POINTS}/{}", self.text())
     }
 }
 
@@ -68,6 +74,8 @@ pub(crate) struct Point {
     groups: Vec<(String, Option<Bytes>)>,
 }
 
+type ReadPoint = Result<(Point, Hash), ArchiveError>;
+
 /// A point, together with what it takes from earlier ones.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
@@ -79,12 +87,16 @@ pub struct Snapshot {
     pub contents: Contents,
     /// The pieces of the partitions for which they were requested, oldest first.
     pub pieces: BTreeMap<PartitionId, Vec<Piece>>,
-    full: PointName,
+    /// The last full point, which may be this one.
+    pub full: PointName,
+    /// The number of points since then.
+    pub depth: u32,
 }
 
 impl Snapshot {
     /// The oldest round whose point or packs it needs.
-    pub(crate) fn first_round(&self) -> u64 {
+    #[must_use]
+    pub fn first_round(&self) -> u64 {
         let tails = self.contents.tracks.values().filter_map(|track| track.tail.as_ref());
         tails.map(|tail| tail.first_round).fold(self.full.round, u64::min)
     }
@@ -106,8 +118,7 @@ fn present<K: Ord, V>(known: BTreeMap<K, Option<V>>) -> BTreeMap<K, V> {
 }
 
 impl Archive {
-    /// Writes a point, after all objects that it names. It is full if it has no `previous`, or the last full one is older
-    /// than an hour or than `keep_ms`.
+    /// Writes a point, after all objects that it names. Without a `previous` one, it is always full.
     ///
     /// # Errors
     /// If the storage fails. The point may exist nevertheless.
@@ -116,10 +127,9 @@ impl Archive {
         name: PointName,
         contents: Contents,
         previous: Option<&Snapshot>,
-        keep_ms: i64,
+        is_full: bool,
     ) -> Result<Snapshot, ArchiveError> {
-        let is_recent = |full: PointName| (0..FULL_INTERVAL_MS.min(keep_ms)).contains(&(name.time_ms - full.time_ms));
-        let (base, empty) = (previous.filter(|previous| is_recent(previous.full)), Contents::default());
+        let (base, empty) = (previous.filter(|_| !is_full), Contents::default());
         let (full, old) = base.map_or((name, &empty), |base| (base.full, &base.contents));
         let point = Point {
             name,
@@ -132,13 +142,28 @@ impl Archive {
         };
         let (bytes, hash) = self.compute(POINTS, move || seal(&point)).await?;
         self.put(&name.path(), bytes.into()).await?;
-        Ok(Snapshot { name, hash, contents, pieces: BTreeMap::new(), full })
+        Ok(Snapshot {
+            name,
+            hash,
+            contents,
+            pieces: BTreeMap::new(),
+            full,
+            depth: base.map_or(0, |base| base.depth + 1),
+        })
     }
 
-    pub(crate) async fn point(&self, name: PointName, expected: Option<Hash>) -> Result<(Point, Hash), ArchiveError> {
+    pub(crate) async fn point(&self, name: PointName) -> ReadPoint {
         let bytes = self.get(&name.path(), None).await?;
-        let (point, hash): (Point, Hash) = self.compute(&name.path(), move || unseal(&bytes, expected)).await?;
+        let (point, hash): (Point, Hash) = self.compute(&name.path(), move || unseal(&bytes, None)).await?;
         if point.name == name { Ok((point, hash)) } else { Err(self.damaged(&name.path(), "it was renamed")) }
+    }
+
+    /// Reads points concurrently, and returns them in the given order.
+    pub(crate) fn read_points(&self, names: Vec<PointName>) -> BoxStream<'_, (PointName, ReadPoint)> {
+        stream::iter(names)
+            .map(move |name| async move { (name, self.point(name).await) })
+            .buffered(READ_AT_ONCE)
+            .boxed()
     }
 
     /// Reads a point and the earlier ones that it needs, and collects the pieces of the `wanted` partitions.
@@ -147,15 +172,16 @@ impl Archive {
     /// If one of these points cannot be read, or does not continue the hash chain.
     pub async fn snapshot(
         &self,
-        history: &History,
         name: PointName,
         wanted: impl Fn(PartitionId) -> bool,
     ) -> Result<Snapshot, ArchiveError> {
-        let (mut point, hash) = self.point(name, None).await?;
+        let (mut point, hash) = self.point(name).await?;
+        let (mut earlier, mut depth) = (self.read_points(Vec::new()), 0);
         let (full, mut catalog, mut tracks, mut groups) = (point.full, None, BTreeMap::new(), BTreeMap::new());
         let (repairs, mut pieces, mut first_round) = (point.repairs, BTreeMap::<_, Vec<Piece>>::new(), full.round);
         loop {
             if point.name.round >= full.round {
+                depth += u32::from(point.name != full);
                 catalog = catalog.or(point.catalog);
                 add_earlier(&mut tracks, point.tracks.clone());
                 add_earlier(&mut groups, point.groups);
@@ -174,7 +200,17 @@ impl Archive {
             if point.name.round <= first_round {
                 break;
             }
-            point = self.point(history.point_of(self, point.name.previous)?, point.previous).await?.0;
+            let (round, mut next) = (point.name.previous, earlier.next().await);
+            if next.is_none() {
+                earlier = self.read_points(self.points(first_round..=round).await?.into_iter().rev().collect());
+                next = earlier.next().await;
+            }
+            let (previous, hash) =
+                next.filter(|(name, _)| name.round == round).ok_or_else(|| self.missing_point(round))?.1?;
+            if point.previous.is_some_and(|expected| expected != hash) {
+                return Err(self.damaged(&previous.name.path(), "it is not the object to which the hash chain refers"));
+            }
+            point = previous;
         }
         pieces.values_mut().for_each(|pieces| pieces.reverse());
         let contents = Contents {
@@ -183,6 +219,6 @@ impl Archive {
             tracks: present(tracks),
             groups: present(groups),
         };
-        Ok(Snapshot { name, hash, contents, pieces, full })
+        Ok(Snapshot { name, hash, contents, pieces, full, depth })
     }
 }

@@ -1,18 +1,35 @@
 //! The interface to the storage of objects, and the requests of one cluster through it.
 
-use std::{fmt::Debug, io, ops::Range, sync::Arc, time::Duration};
+use std::{
+    collections::HashSet,
+    fmt::Debug,
+    io::{self, ErrorKind},
+    ops::{Range, RangeInclusive},
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use quorate_cluster_config::ClusterId;
+use quorate_archive_format::name_of;
+use quorate_cluster_config::{ClusterId, NodeId};
 use quorate_log_engine::BackgroundBudget;
-use tokio::sync::Semaphore;
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, sleep, timeout},
+};
 
 use crate::Pace;
 
-/// The timeout of one request.
+/// The timeout of one attempt, and the time for which a request is retried while the store is busy.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+/// The time for which a request is retried while the store accepts no connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(25);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
+/// The number of small objects or listings that one operation reads concurrently.
+pub(crate) const READ_AT_ONCE: usize = 32;
 /// The number of concurrent requests to one store.
 const REQUESTS_MAX: usize = 48;
 /// The first object of a cluster. It shows that its location is the right one, and is mounted.
@@ -20,7 +37,8 @@ pub const MARKER: &str = "marker";
 
 /// A directory or a bucket. Names are separated by slashes, and begin with the id of a cluster.
 ///
-/// An error of the kind [`PermissionDenied`](io::ErrorKind::PermissionDenied) stands for wrong credentials, too.
+/// An error of the kind [`PermissionDenied`](io::ErrorKind::PermissionDenied) stands for wrong credentials, too. Those of
+/// the kinds `ResourceBusy`, `TimedOut`, `ConnectionReset` and `ConnectionRefused` are retried.
 pub trait Store: Debug + Send + Sync {
     /// Writes an object durably and atomically.
     fn put(&self, name: String, data: Bytes) -> BoxFuture<'_, io::Result<()>>;
@@ -36,6 +54,16 @@ pub trait Store: Debug + Send + Sync {
     /// Returns the last components of the objects and directories in a directory, in any order. It may leave out those up to
     /// `after`.
     fn list(&self, directory: String, after: String) -> BoxFuture<'_, io::Result<Vec<String>>>;
+
+    /// As [`list`](Self::list), but returns one page, and the token of the next. Later pages have greater names.
+    fn list_page(
+        &self,
+        directory: String,
+        after: String,
+        _token: Option<String>,
+    ) -> BoxFuture<'_, io::Result<(Vec<String>, Option<String>)>> {
+        Box::pin(async move { Ok((self.list(directory, after).await?, None)) })
+    }
 
     /// Deletes an object or an empty directory, if it exists.
     fn delete(&self, name: String) -> BoxFuture<'_, io::Result<()>>;
@@ -65,8 +93,22 @@ impl ArchiveError {
     /// Returns true if an object is missing or damaged, so that a retry cannot succeed.
     #[must_use]
     pub fn is_damage(&self) -> bool {
-        matches!(self, Self::Missing(_) | Self::Damaged(..))
+        self.object().is_some()
     }
+
+    /// Returns the URL of the object that is missing or damaged.
+    #[must_use]
+    pub fn object(&self) -> Option<&str> {
+        match self {
+            Self::Missing(url) | Self::Damaged(url, _) => Some(url),
+            _ => None,
+        }
+    }
+}
+
+/// Converts a missing or damaged object into `None`.
+pub(crate) fn if_intact<T>(result: Result<T, ArchiveError>) -> Result<Option<T>, ArchiveError> {
+    result.map(Some).or_else(|error| if error.is_damage() { Ok(None) } else { Err(error) })
 }
 
 /// A kind of request.
@@ -115,35 +157,66 @@ impl Location {
         Arc::new(Self { store, url: url.to_owned(), requests: Semaphore::new(REQUESTS_MAX), traffic })
     }
 
-    async fn request<T>(
+    async fn request<'a, T>(
         &self,
         (operation, name): (Operation, &str),
-        request: BoxFuture<'_, io::Result<T>>,
-        bytes: impl FnOnce(&T) -> usize,
+        request: impl Fn() -> BoxFuture<'a, io::Result<T>>,
+        bytes: impl Fn(&T) -> usize,
     ) -> Result<T, ArchiveError> {
-        let in_turn = async {
-            let _turn = self.requests.acquire().await;
-            request.await
-        };
-        let result =
-            tokio::time::timeout(TIMEOUT, in_turn).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-        let is_denied = result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied);
-        let result = result.map_err(|error| ArchiveError::Store(format!("{}/{name}", self.url), error.to_string()));
-        let traffic = &mut self.traffic.lock()[operation as usize];
-        traffic.requests += 1;
-        traffic.errors += u64::from(result.is_err());
-        traffic.bytes += result.as_ref().map_or(0, bytes) as u64;
-        traffic.denial = result.as_ref().err().filter(|_| is_denied).cloned();
-        result
+        let (began, mut pause) = (Instant::now(), RETRY_PAUSE_MIN);
+        loop {
+            let attempt = request();
+            let in_turn = async {
+                let _turn = self.requests.acquire().await;
+                attempt.await
+            };
+            let result = timeout(TIMEOUT, in_turn).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()));
+            let kind = result.as_ref().err().map(io::Error::kind);
+            let result = result.map_err(|error| ArchiveError::Store(format!("{}/{name}", self.url), error.to_string()));
+            {
+                let traffic = &mut self.traffic.lock()[operation as usize];
+                traffic.requests += 1;
+                traffic.errors += u64::from(result.is_err());
+                traffic.bytes += result.as_ref().map_or(0, &bytes) as u64;
+                traffic.denial = result.as_ref().err().filter(|_| kind == Some(ErrorKind::PermissionDenied)).cloned();
+            }
+            let retried_for = match kind {
+                Some(ErrorKind::ResourceBusy | ErrorKind::TimedOut | ErrorKind::ConnectionReset) => TIMEOUT,
+                Some(ErrorKind::ConnectionRefused) => CONNECT_TIMEOUT,
+                _ => Duration::ZERO,
+            };
+            if began.elapsed() + pause > retried_for {
+                return result;
+            }
+            sleep(pause).await;
+            pause = RETRY_PAUSE_MAX.min(2 * pause);
+        }
     }
 
-    /// Returns the names in a directory that follow `after`, sorted.
-    pub(crate) async fn list(&self, directory: &str, after: &str) -> Result<Vec<String>, ArchiveError> {
-        let list = self.store.list(directory.to_owned(), after.to_owned());
-        let mut names = self.request((Operation::List, directory), list, |_| 0).await?;
-        names.retain(|name| name.as_str() > after);
-        names.sort_unstable();
-        Ok(names)
+    /// Returns the names in a directory that follow `after` and precede `before`, sorted.
+    pub(crate) async fn list(
+        &self,
+        directory: &str,
+        after: &str,
+        before: Option<&str>,
+    ) -> Result<Vec<String>, ArchiveError> {
+        let (mut names, mut token, mut tokens) = (Vec::new(), None, HashSet::new());
+        let is_beyond = |name: &String| before.is_some_and(|before| name.as_str() >= before);
+        loop {
+            let list = || self.store.list_page(directory.to_owned(), after.to_owned(), token.clone());
+            let (page, next) = self.request((Operation::List, directory), list, |_| 0).await?;
+            token = next.filter(|_| !page.iter().any(is_beyond));
+            names.extend(page.into_iter().filter(|name| name.as_str() > after && !is_beyond(name)));
+            if token.is_none() {
+                names.sort_unstable();
+                names.dedup();
+                return Ok(names);
+            }
+            if !tokens.insert(token.clone()) {
+                let why = "the server repeats a page of the listing".to_owned();
+                return Err(ArchiveError::Store(format!("{}/{directory}", self.url), why));
+            }
+        }
     }
 }
 
@@ -157,6 +230,9 @@ pub struct Archive {
 }
 
 impl Archive {
+    /// Stands for the cluster of a copy whose directory was renamed. The URL of its location is that of the directory.
+    pub const RENAMED: ClusterId = ClusterId(0);
+
     pub(crate) fn new(location: Arc<Location>, cluster: ClusterId) -> Self {
         Self { location, cluster, pace: Pace::default() }
     }
@@ -170,7 +246,10 @@ impl Archive {
     /// The URL of its objects.
     #[must_use]
     pub fn url(&self) -> String {
-        format!("{}/{}", self.location.url, self.cluster)
+        match self.cluster {
+            Self::RENAMED => self.location.url.clone(),
+            cluster => format!("{}/{cluster}", self.location.url),
+        }
     }
 
     /// Creates the archive, or replaces the token in its marker.
@@ -191,29 +270,51 @@ impl Archive {
             .map_err(|_| self.damaged(MARKER, "it is malformed"))
     }
 
+    /// Checks that a node may write objects.
+    ///
+    /// # Errors
+    /// If it may not, or the store fails.
+    pub async fn probe(&self, node: NodeId) -> Result<(), ArchiveError> {
+        self.put(&format!("probes/{node}"), Bytes::from_static(b"\n")).await
+    }
+
     fn path(&self, name: &str) -> String {
-        format!("{}/{name}", self.cluster)
+        match self.cluster {
+            Self::RENAMED if self.location.url.contains("://") => name.to_owned(),
+            Self::RENAMED => format!("./{name}"),
+            cluster => format!("{cluster}/{name}"),
+        }
     }
 
     pub(crate) async fn put(&self, name: &str, data: Bytes) -> Result<(), ArchiveError> {
         let (path, bytes) = (self.path(name), data.len());
-        let put = self.location.store.put_paced(path.clone(), data, self.pace.clone());
+        let put = || self.location.store.put_paced(path.clone(), data.clone(), self.pace.clone());
         self.location.request((Operation::Put, &path), put, |()| bytes).await
     }
 
     pub(crate) async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Bytes, ArchiveError> {
         let (path, size) = (self.path(name), |data: &Option<Bytes>| data.as_ref().map_or(0, Bytes::len));
-        let found = self.location.request((Operation::Get, &path), self.location.store.get(path.clone(), range), size);
-        found.await?.ok_or_else(|| self.missing(name))
+        let get = || self.location.store.get(path.clone(), range.clone());
+        self.location.request((Operation::Get, &path), get, size).await?.ok_or_else(|| self.missing(name))
     }
 
     pub(crate) async fn list(&self, directory: &str, after: &str) -> Result<Vec<String>, ArchiveError> {
-        self.location.list(&self.path(directory), after).await
+        self.location.list(&self.path(directory), after, None).await
+    }
+
+    /// Lists the objects whose names begin with one of these rounds, and have further parts.
+    pub(crate) async fn list_rounds(
+        &self,
+        directory: &str,
+        rounds: RangeInclusive<u64>,
+    ) -> Result<Vec<String>, ArchiveError> {
+        let before = rounds.end().checked_add(1).map(|next| name_of(&[next]));
+        self.location.list(&self.path(directory), &name_of(&[*rounds.start()]), before.as_deref()).await
     }
 
     pub(crate) async fn delete(&self, name: &str) -> Result<(), ArchiveError> {
         let path = self.path(name);
-        self.location.request((Operation::Delete, &path), self.location.store.delete(path.clone()), |()| 0).await
+        self.location.request((Operation::Delete, &path), || self.location.store.delete(path.clone()), |()| 0).await
     }
 
     pub(crate) fn missing(&self, name: &str) -> ArchiveError {

@@ -15,6 +15,7 @@ use crate::{
     listing::follow,
     pack::PACKS,
     point::POINTS,
+    summary::SUMMARIES,
 };
 
 /// The number of concurrent deletions.
@@ -31,37 +32,46 @@ impl Archive {
         last_round: u64,
         is_expired: impl Fn(i64) -> bool,
     ) -> Result<Option<Snapshot>, ArchiveError> {
-        let history = self.history().await?;
-        let is_horizon = |point: &&PointName| point.is_whole && point.round <= last_round && is_expired(point.time_ms);
-        let Some(name) = history.kept().iter().rfind(is_horizon).copied() else { return Ok(None) };
-        let horizon = self.snapshot(&history, name, |_| false).await?;
-        if history.horizon != name.round {
+        let is_allowed = |point: PointName| point.is_whole && point.round <= last_round;
+        let Some(name) = self.newest(is_expired, is_allowed).await? else { return Ok(None) };
+        let horizon = self.snapshot(name, |_| false).await?;
+        if self.horizon().await? != name.round {
             self.put(&format!("{HORIZONS}/{}", name_of(&[name.round])), Bytes::new()).await?;
         }
         Ok(Some(horizon))
     }
 
     /// Deletes what neither the horizon nor a later point needs, and returns the number of these objects. `is_deleted` says
-    /// whether a topic was deleted before the horizon.
+    /// whether a topic was deleted before the horizon, and `is_spared` whether a partition keeps all chunks despite its track.
     ///
     /// # Errors
     /// If the store fails, or a chunk that the horizon needs is missing. The sweep can be repeated.
-    pub async fn sweep(&self, horizon: &Snapshot, is_deleted: impl Fn(TopicId) -> bool) -> Result<usize, ArchiveError> {
+    pub async fn sweep(
+        &self,
+        horizon: &Snapshot,
+        is_deleted: impl Fn(TopicId) -> bool,
+        is_spared: impl Fn(PartitionId, &Track) -> bool,
+    ) -> Result<usize, ArchiveError> {
         let (round, first_round) = (horizon.name.round, horizon.first_round());
 
         self.delete_if(HORIZONS, |text| numbers_of(text).is_some_and(|[of_name]| of_name < round)).await?;
-        let mut deleted = self
-            .delete_if(POINTS, |text| PointName::parse(text).is_some_and(|point| point.round < first_round))
-            .await?;
-        deleted +=
-            self.delete_if(PACKS, |text| numbers_of(text).is_some_and(|[round, _, _]| round < first_round)).await?;
+        let mut deleted = 0;
+        for (directory, kept_from) in [(SUMMARIES, round), (POINTS, first_round), (PACKS, first_round)] {
+            let names = self.list_rounds(directory, 0..=kept_from.saturating_sub(1)).await?;
+            let is_ours = |text: &str| PointName::parse(text).is_some() || numbers_of::<3>(text).is_some();
+            deleted += self.delete_of(directory, names, is_ours).await?;
+        }
         let mut damage = None;
         for [topic, index] in
             self.list(CHUNKS, "").await?.iter().filter_map(|name| numbers_of(name)).collect::<Vec<_>>()
         {
             let partition = PartitionId { topic: TopicId(topic), index: index as u32 };
             // A chain with origins is complete here only later.
-            let track = horizon.contents.tracks.get(&partition).filter(|track| track.chain.origins.is_empty());
+            let track = horizon
+                .contents
+                .tracks
+                .get(&partition)
+                .filter(|track| track.chain.origins.is_empty() && !is_spared(partition, track));
             if let Some(track) = track {
                 match self.sweep_chunks(partition, track).await {
                     Err(error) if error.is_damage() => damage = damage.or(Some(error)),
@@ -80,8 +90,12 @@ impl Archive {
         let mut needed = BTreeSet::new();
         if let Some(last) = track.chain.last {
             let places = [Arc::new(Place { archive: self.clone(), partition })];
-            let chunks = follow(&places, last.name, None, |name| track.needs_nothing_before(name)).await?.complete()?;
-            needed.extend(chunks.iter().map(|chunk| chunk.name.id));
+            // Older builds cannot restore a tiered partition without the trimmed beginning of its first segment.
+            let mut chunks = follow(&places, last.name, None, |name| track.needs_nothing_before(name)).await?;
+            if chunks.damage.is_some() {
+                chunks = follow(&places, last.name, None, track.first_needed()).await?;
+            }
+            needed.extend(chunks.complete()?.iter().map(|chunk| chunk.name.id));
         }
         let is_obsolete = |chunk: ChunkName| chunk.serial <= track.chain.serial && !needed.contains(&chunk.id);
         self.delete_if(&directory_of(partition), |text| ChunkName::parse(text).is_some_and(is_obsolete)).await
@@ -89,7 +103,15 @@ impl Archive {
 
     /// Deletes objects by name, also those that were never finished.
     async fn delete_if(&self, directory: &str, is_obsolete: impl Fn(&str) -> bool) -> Result<usize, ArchiveError> {
-        let mut names = self.list(directory, "").await?;
+        self.delete_of(directory, self.list(directory, "").await?, is_obsolete).await
+    }
+
+    async fn delete_of(
+        &self,
+        directory: &str,
+        mut names: Vec<String>,
+        is_obsolete: impl Fn(&str) -> bool,
+    ) -> Result<usize, ArchiveError> {
         names.retain(|name| is_obsolete(name.trim_end_matches(UNFINISHED)));
         let count = names.len();
         let delete = |name| async move { self.delete(&format!("{directory}/{name}")).await };

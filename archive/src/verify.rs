@@ -2,12 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures::{StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
 use quorate_cluster_config::PartitionId;
 
-use crate::{Archive, ArchiveError, ChunkRef, Hash, Piece, Track};
+use crate::{Archive, ArchiveError, ChunkName, ChunkRef, Hash, Piece, Track};
 
 /// The number of problems that a report lists.
 const PROBLEMS_MAX: usize = 100;
+/// The number of points whose objects are checked together.
+const POINTS_AT_ONCE: usize = 256;
+/// The number of partitions that are checked concurrently. Each holds one chunk in memory.
+const PARTITIONS_AT_ONCE: usize = 12;
 
 /// The result of a verification so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,18 +28,39 @@ pub struct Report {
     pub newest: Option<Hash>,
     /// The first problems. Each names its object.
     pub problems: Vec<String>,
-    /// The first problem that is a missing or damaged object.
-    pub damage: Option<String>,
+    /// Those of them that are missing or damaged objects.
+    pub damage: Vec<ArchiveError>,
+}
+
+/// What is known of a partition.
+#[derive(Default)]
+struct Partition {
+    /// The tracks whose chunks are not checked yet.
+    tracks: Vec<Track>,
+    chunks: BTreeSet<Hash>,
+    last_piece: Option<Piece>,
+    /// A chunk that was still at its origin in an earlier point.
+    inherited: Option<ChunkRef>,
+    is_deleted: bool,
+}
+
+impl Partition {
+    /// Adds the track of a later point, and returns its piece if that is new.
+    fn add(&mut self, track: Option<Track>) -> Option<Piece> {
+        self.is_deleted = track.is_none();
+        let track = track?;
+        let piece = track.tail.as_ref().map(|tail| tail.last);
+        if self.tracks.last().is_none_or(|last| last.chain != track.chain) {
+            self.tracks.push(track);
+        }
+        piece.filter(|piece| self.last_piece.replace(*piece) != Some(*piece))
+    }
 }
 
 struct Verifier<'a, P> {
     archive: &'a Archive,
-    report: Report,
-    progress: P,
-    chunks: BTreeSet<(PartitionId, Hash)>,
-    last_pieces: BTreeMap<PartitionId, Piece>,
-    /// Chunks that were still at their origins in an earlier point.
-    inherited: BTreeMap<PartitionId, ChunkRef>,
+    /// With the function that gets it after each step.
+    report: Mutex<(Report, P)>,
 }
 
 impl Archive {
@@ -42,59 +69,49 @@ impl Archive {
     /// # Errors
     /// If the storage fails. Missing and damaged objects are in the report.
     pub async fn verify(&self, expected: Option<&str>, progress: impl FnMut(&Report)) -> Result<Report, ArchiveError> {
-        let history = self.history().await?;
-        let report = Report { points_total: history.kept().len() as u64, ..Report::default() };
-        let mut verifier = Verifier {
-            archive: self,
-            report,
-            progress,
-            chunks: BTreeSet::new(),
-            last_pieces: BTreeMap::new(),
-            inherited: BTreeMap::new(),
-        };
-        let (mut has_expected, mut last) = (false, None);
-        for name in history.kept().iter().copied() {
-            let before = verifier.report.newest.take();
-            if last.is_none() {
-                // Later points name only what has changed.
-                if let Some(first) = verifier.note(self.snapshot(&history, name, |_| true).await)? {
-                    for (partition, pieces) in first.pieces {
-                        for piece in pieces {
-                            verifier.check_piece(partition, piece).await?;
-                        }
-                    }
-                    for (partition, track) in &first.contents.tracks {
-                        verifier.check_track(*partition, track).await?;
-                    }
+        let horizon = self.horizon().await?;
+        let kept = self.points(horizon..=u64::MAX).await?;
+        let report = Report { points_total: kept.len() as u64, ..Report::default() };
+        let verifier = Verifier { archive: self, report: Mutex::new((report, progress)) };
+        let (mut partitions, mut pieces) = (BTreeMap::<_, Partition>::new(), Vec::new());
+        // Later points name only what has changed.
+        if let Some(name) = kept.first()
+            && let Some(first) = verifier.note(self.snapshot(*name, |_| true).await)?
+        {
+            pieces.extend(first.pieces.into_values().flatten());
+            for (partition, track) in first.contents.tracks {
+                partitions.entry(partition).or_default().add(Some(track));
+            }
+        }
+        let (mut has_expected, mut last_round, mut newest) = (false, 0, None);
+        for names in kept.chunks(POINTS_AT_ONCE) {
+            let mut points = self.read_points(names.to_vec());
+            while let Some((name, read)) = points.next().await {
+                let (before, follows) =
+                    (newest.take(), std::mem::replace(&mut last_round, name.round) == name.previous);
+                if !follows && name.previous >= horizon.max(1) {
+                    verifier.note::<()>(Err(self.missing_point(name.previous)))?;
                 }
-            }
-            if name.previous >= history.horizon.max(1) {
-                verifier.note(history.point_of(self, name.previous))?;
-            }
-            if let Some((point, hash)) = verifier.note(self.point(name, None).await)? {
-                if last == Some(name.previous)
-                    && point.previous.zip(before).is_some_and(|(named, found)| named != found)
-                {
+                let Some((point, hash)) = verifier.note(read)? else { continue };
+                if follows && point.previous.zip(before).is_some_and(|(named, found)| named != found) {
                     verifier.note::<()>(Err(self.damaged(&name.path(), "it does not continue the hash chain")))?;
                 }
-                for (partition, track) in &point.tracks {
-                    match track {
-                        Some(track) => verifier.check_track(*partition, track).await?,
-                        None => _ = verifier.inherited.remove(partition),
-                    }
+                for (partition, track) in point.tracks {
+                    pieces.extend(partitions.entry(partition).or_default().add(track));
                 }
                 has_expected |= expected.is_some_and(|expected| hash.to_string().eq_ignore_ascii_case(expected));
-                verifier.report.newest = Some(hash);
+                newest = Some(hash);
             }
-
-            (last, verifier.report.points) = (Some(name.round), verifier.report.points + 1);
-            (verifier.progress)(&verifier.report);
+            verifier.check(&mut partitions, std::mem::take(&mut pieces)).await?;
+            verifier.advance(|report| (report.points, report.newest) = (report.points + names.len() as u64, newest));
         }
-        let mut report = verifier.report;
-        if let Some(partition) = verifier.inherited.keys().next() {
+        let mut report = verifier.report.into_inner().0;
+        if let Some((partition, _)) =
+            partitions.iter().find(|(_, known)| known.inherited.is_some() && !known.is_deleted)
+        {
             report.problems.push(format!("the old records of partition {partition} are still in the archive from which it was restored; keep that archive until they are copied"));
         }
-        if last.is_none() {
+        if kept.is_empty() {
             report.problems.push(format!("{} has no point", self.url()));
         } else if expected.is_some() && !has_expected {
             report
@@ -106,14 +123,20 @@ impl Archive {
 }
 
 impl<P: FnMut(&Report)> Verifier<'_, P> {
+    fn advance(&self, change: impl FnOnce(&mut Report)) {
+        let (report, progress) = &mut *self.report.lock();
+        change(report);
+        progress(report);
+    }
+
     /// Adds damage to the report.
-    fn note<T>(&mut self, result: Result<T, ArchiveError>) -> Result<Option<T>, ArchiveError> {
+    fn note<T>(&self, result: Result<T, ArchiveError>) -> Result<Option<T>, ArchiveError> {
         match result {
             Err(error) if error.is_damage() => {
-                self.report.damage.get_or_insert_with(|| error.to_string());
-                let (problems, problem) = (&mut self.report.problems, error.to_string());
-                if problems.len() < PROBLEMS_MAX && !problems.contains(&problem) {
-                    problems.push(problem);
+                let report = &mut self.report.lock().0;
+                if report.damage.len() < PROBLEMS_MAX && !report.damage.contains(&error) {
+                    report.problems.push(error.to_string());
+                    report.damage.push(error);
                 }
                 Ok(None)
             }
@@ -121,43 +144,52 @@ impl<P: FnMut(&Report)> Verifier<'_, P> {
         }
     }
 
-    async fn check_piece(&mut self, partition: PartitionId, piece: Piece) -> Result<(), ArchiveError> {
-        if self.last_pieces.insert(partition, piece) != Some(piece) {
-            self.note(self.archive.piece(piece).await)?;
-            self.report.bytes += piece.bytes();
+    async fn check(
+        &self,
+        partitions: &mut BTreeMap<PartitionId, Partition>,
+        pieces: Vec<Piece>,
+    ) -> Result<(), ArchiveError> {
+        let (mut pieces, mut checks) = (self.archive.read_pieces(pieces), Vec::new());
+        while let Some((piece, read)) = pieces.next().await {
+            self.note(read)?;
+            self.report.lock().0.bytes += piece.bytes();
+        }
+        for (partition, known) in partitions.iter_mut().filter(|(_, known)| !known.tracks.is_empty()) {
+            checks.push(self.check_tracks(*partition, known));
+        }
+        stream::iter(checks).buffer_unordered(PARTITIONS_AT_ONCE).try_collect().await
+    }
+
+    async fn check_tracks(&self, partition: PartitionId, known: &mut Partition) -> Result<(), ArchiveError> {
+        for track in std::mem::take(&mut known.tracks) {
+            // It may have expired before it was copied.
+            let copied = known.inherited.take_if(|_| track.chain.origins.is_empty());
+            let copied = copied.filter(|chunk| chunk.name.offset >= track.start_max.1);
+            self.check_chunks(partition, known, (&track, copied), |name| name.offset <= track.start_max.1).await?;
+            self.check_chunks(partition, known, (&track, track.chain.last), track.first_needed()).await?;
         }
         Ok(())
     }
 
-    async fn check_track(&mut self, partition: PartitionId, track: &Track) -> Result<(), ArchiveError> {
-        if let Some(tail) = &track.tail {
-            self.check_piece(partition, tail.last).await?;
-        }
-        let copied = if track.chain.origins.is_empty() { self.inherited.remove(&partition) } else { None };
-        // It may have expired before it was copied.
-        self.check_chunks(partition, track, copied.filter(|chunk| chunk.name.offset >= track.start_max.1)).await?;
-        self.check_chunks(partition, track, track.chain.last).await
-    }
-
     async fn check_chunks(
-        &mut self,
+        &self,
         partition: PartitionId,
-        track: &Track,
-        mut next: Option<ChunkRef>,
+        known: &mut Partition,
+        (track, mut next): (&Track, Option<ChunkRef>),
+        mut is_first: impl FnMut(ChunkName) -> bool,
     ) -> Result<(), ArchiveError> {
-        while let Some(named) = next.take().filter(|named| self.chunks.insert((partition, named.hash))) {
+        while let Some(named) = next.take().filter(|named| known.chunks.insert(named.hash)) {
             let read = self.archive.stored(partition, named.name).read(Some(named.hash), None).await;
             // It is still in the archive from which the partition was restored.
             let is_inherited = !track.chain.origins.is_empty() && named.name.index < track.chain.released_end().index;
             if is_inherited && matches!(read, Err(ArchiveError::Missing(_))) {
-                self.chunks.remove(&(partition, named.hash));
-                self.inherited.insert(partition, named);
+                known.chunks.remove(&named.hash);
+                known.inherited = Some(named);
                 break;
             }
             let Some((chunk, _)) = self.note(read)? else { break };
-            next = chunk.previous.filter(|_| !track.needs_nothing_before(named.name));
-            self.report.bytes += named.name.bytes;
-            (self.progress)(&self.report);
+            next = chunk.previous.filter(|_| !is_first(named.name));
+            self.advance(|report| report.bytes += named.name.bytes);
         }
         Ok(())
     }

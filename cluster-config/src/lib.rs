@@ -30,6 +30,7 @@ mod name;
 mod node;
 mod node_key;
 mod text;
+mod timeline;
 mod topic;
 mod topic_name;
 pub mod topic_options;
@@ -60,6 +61,7 @@ pub use node::{
     PEER_PORT_DEFAULT, RaftConfig, RetentionConfig, TlsConfig,
 };
 pub use node_key::NodeKey;
+pub use timeline::Timeline;
 pub use topic::TopicConfig;
 pub use topic_name::{DEFAULT_STREAM, SYSTEM_STREAM, TopicName, TopicNameError};
 pub use topic_options::{CompactionPolicy, TopicOptionChanges, TopicOptions};

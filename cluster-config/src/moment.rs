@@ -28,6 +28,15 @@ pub fn parse(text: &str, now: SystemTime) -> Result<i64, String> {
     read.ok_or_else(|| format!("@{text} is not a valid time since 1970: use a format such as {EXAMPLES}"))
 }
 
+/// Formats milliseconds since 1970 in UTC, so that [`parse`] reads them back exactly.
+#[must_use]
+pub fn format(time_ms: i64) -> String {
+    /// The end of the year 9999.
+    const TIME_MAX_MS: i64 = 253_402_300_799_999;
+    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time_ms.clamp(0, TIME_MAX_MS).cast_unsigned()))
+        .to_string()
+}
+
 fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }

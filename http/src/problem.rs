@@ -167,7 +167,7 @@ impl Problem {
 }
 
 /// The problem types that have no [`ErrorCode`], each with its status and description.
-pub const HTTP_ONLY_PROBLEMS: [(StatusCode, &str, &str); 14] = [
+pub const HTTP_ONLY_PROBLEMS: [(StatusCode, &str, &str); 15] = [
     (StatusCode::NOT_FOUND, "unknown-path", "No endpoint has that path."),
     (StatusCode::NOT_FOUND, "unknown-record", "The partition has no record at that offset, or the key has no value."),
     (
@@ -178,6 +178,7 @@ pub const HTTP_ONLY_PROBLEMS: [(StatusCode, &str, &str); 14] = [
     (StatusCode::METHOD_NOT_ALLOWED, "wrong-method", "The endpoint does not support that method."),
     (StatusCode::REQUEST_TIMEOUT, "too-slow", "The request body arrived too slowly."),
     (StatusCode::CONFLICT, "no-replica", "The partition has no replica from which it can be recovered."),
+    (StatusCode::CONFLICT, "history-changed", "A restore or a recovery has lost records that the cursor had read."),
     (StatusCode::CONFLICT, "partly-appended", "The append succeeded on some of its partitions only."),
     (StatusCode::PRECONDITION_FAILED, "precondition-failed", "A conditional header is false or not supported."),
     (

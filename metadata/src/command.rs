@@ -256,6 +256,8 @@ pub enum MetadataCommand {
     },
     /// Changes the state of self-healing. Since level 12.
     Heal(HealingChange),
+    /// Records the progress of the backup or of a restore. Since level 12.
+    Backup(crate::BackupChange),
 }
 
 /// A command nested in another one. It stays encoded until it is applied: with a recursive type, a deeply nested

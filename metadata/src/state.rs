@@ -8,8 +8,8 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use quorate_cluster_config::{
-    ClientKey, Name, NodeId, PartitionId, ProducerId, ReplicaId, TopicConfig, TopicId, TopicName, TopicOptionChanges,
-    TopicOptions,
+    ClientKey, ClusterId, Name, NodeId, PartitionId, ProducerId, ReplicaId, Timeline, TopicConfig, TopicId, TopicName,
+    TopicOptionChanges, TopicOptions,
 };
 use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 use serde::{Deserialize, Serialize};
@@ -24,6 +24,7 @@ pub use archive::{ArchiveRow, ArchiveSchedule, ArchivedTopic, Catalog, RestoreRo
 use audit::Audit;
 pub use audit::{AuditOutcome, AuditRecord, AuditedRow, LostRecords};
 pub use authority::{Authority, AuthorityRow, FormerAuthority};
+pub use backup::{BackupChange, BackupRow};
 pub use healing::{HealingChange, HealingRow, RebuildCause};
 pub use invitations::{Invitation, InvitedNode};
 pub use levels::{KafkaBatches, KeyedBatches, LEVELS, Levels, NoKafkaBatches, Transactions};
@@ -146,6 +147,17 @@ pub enum Row {
     RestoreGone(TopicId),
     /// The state of self-healing.
     Healing(Arc<HealingRow>),
+    /// The progress of the backup and of restores.
+    Backup(Arc<BackupRow>),
+    /// The clusters from which this one was restored.
+    Ancestors(Arc<Vec<ClusterId>>),
+    /// The histories of a topic.
+    Timeline {
+        /// The topic.
+        topic: TopicId,
+        /// `None` once it is deleted.
+        timeline: Option<Arc<Timeline>>,
+    },
 }
 
 /// A replica that was removed from its partition. Its files may be deleted, and their contents are never treated as
@@ -217,6 +229,9 @@ pub struct MetadataState {
     archive: ArchiveRow,
     restores: Map<TopicId, Arc<RestoreRow>>,
     healing: Arc<HealingRow>,
+    backup: Arc<BackupRow>,
+    ancestors: Arc<Vec<ClusterId>>,
+    timelines: Map<TopicId, Arc<Timeline>>,
 }
 
 impl MetadataState {
@@ -309,6 +324,7 @@ impl MetadataState {
             }
             MetadataCommand::RestoreTopic { source, topic, live } => self.restore_topic(*source, topic, live, index),
             MetadataCommand::EndRestores { topics } => self.end_restores(topics),
+            MetadataCommand::Backup(change) => self.change_backup(change, index),
             MetadataCommand::Heal(change) => self.heal(change),
             MetadataCommand::As { record, command } => self.apply_as(record, command, index),
             MetadataCommand::ForgetRecords { until, lost } => Ok(self.forget_records(*until, *lost)),
@@ -439,6 +455,10 @@ impl MetadataState {
                 Row::Peers(row) => self.peers = row,
                 Row::Invitations(invitations) => self.invitations = invitations,
                 Row::Healing(row) => self.healing = row,
+                Row::Backup(row) => self.backup = row,
+                Row::Ancestors(clusters) => self.ancestors = clusters,
+                Row::Timeline { topic, timeline: Some(timeline) } => self.timelines.insert_mut(topic, timeline),
+                Row::Timeline { topic, timeline: None } => _ = self.timelines.remove_mut(&topic),
                 Row::Archive(row) => self.archive = row,
                 Row::Restore(row) => self.restores.insert_mut(row.topic, row),
                 Row::RestoreGone(topic) => _ = self.restores.remove_mut(&topic),
@@ -457,6 +477,7 @@ impl MetadataState {
 mod archive;
 mod audit;
 mod authority;
+mod backup;
 mod healing;
 mod invitations;
 pub(crate) mod levels;

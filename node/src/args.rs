@@ -106,6 +106,9 @@ pub(crate) struct Args {
     /// Hash of the point to restore, instead of a time
     #[arg(long, global = true, value_name = "HASH")]
     restore_point: Option<String>,
+    /// Show what --restore-from would restore, and exit
+    #[arg(long)]
+    pub(crate) dry_run: bool,
     #[command(subcommand)]
     pub(crate) command: Option<Command>,
 }
@@ -179,13 +182,30 @@ pub(crate) enum ArchiveCommand {
         #[arg(long, value_name = "HASH")]
         expect: Option<String>,
     },
+    /// Respond to the quorate command, in the encoding of the protocol
+    #[command(hide = true)]
+    Report {
+        kind: ReportKind,
+        url: Option<String>,
+        /// The topic, or the expected hash
+        argument: Option<String>,
+    },
+}
+
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+pub(crate) enum ReportKind {
+    Plan,
+    Points,
+    Verify,
 }
 
 impl Args {
     pub(crate) fn load(&self) -> Result<(Loaded, ExtendedConfig), ConfigError> {
         // An archive is inspected without one.
-        let data_dir =
-            self.data_dir.clone().or(matches!(self.command, Some(Command::Archive { .. })).then(|| ".".to_owned()));
+        let data_dir = self
+            .data_dir
+            .clone()
+            .or((self.dry_run || matches!(self.command, Some(Command::Archive { .. }))).then(|| ".".to_owned()));
         let flags = [
             ("data_dir", &data_dir),
             ("listen", &self.listen),

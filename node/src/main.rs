@@ -95,6 +95,9 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
     if let Some(Command::Archive { command }) = &args.command {
         return archive::run(command, loaded.config.archive);
     }
+    if args.dry_run {
+        return archive::dry_run(&loaded.config.archive);
+    }
     if let Some(Command::Ready { caught_up }) = args.command {
         ready::check(loaded.config.http_listen.as_ref(), caught_up)?;
         return Ok(ExitCode::SUCCESS);

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use quorate_cluster_config::{Address, ClusterId, ExtendedConfig, GroupId, NodeConfig};
+use quorate_archive::Archives;
+use quorate_cluster_config::{Address, ArchiveConfig, ClusterId, ExtendedConfig, GroupId, NodeConfig};
 use quorate_log_engine::LogEngine;
 use quorate_node_broker::{Broker, audit, session::ClientListener};
 use quorate_node_cluster::{
@@ -131,11 +132,6 @@ impl Node {
             return Err(NodeError::IdentityLost { path: config.data_dir });
         }
         let archives = seams.archive.open(&config.archive)?;
-        if identity.is_none() && config.archive.restore_from.is_some() && config.forms() {
-            quorate_node_broker::archive::choose_for_cluster(&archives, &config.archive)
-                .await
-                .map_err(NodeError::Restore)?;
-        }
         let net = dialer(&config, &seams, &data_dir, &store).await?;
         let cluster = Cluster::new(
             (config.clone(), healing.clone()),
@@ -160,7 +156,7 @@ impl Node {
             tasks.spawn(http::serve(guard(listener, &cluster, Port::Clients), broker.clone(), interface.clone()));
         }
         service_manager::ready();
-        form(&cluster).await?;
+        form(&cluster, Box::pin(check_restore(&archives, &config.archive))).await?;
         check_seeds(&cluster).await?;
         // `form` returns only with an identity.
         let Some(identity) = cluster.identity().cloned() else {
@@ -235,6 +231,16 @@ impl Node {
             tracing::error!(%error, "cannot write the committed marks");
         }
     }
+}
+
+/// Checks that a new cluster can be restored, if it is meant to be.
+async fn check_restore(archives: &Archives, config: &ArchiveConfig) -> Result<(), NodeError> {
+    if config.restore_from.is_some() {
+        let (plan, _) =
+            quorate_node_broker::archive::plan_for_cluster(archives, config).await.map_err(NodeError::Restore)?;
+        plan.warnings.iter().for_each(|warning| tracing::warn!(warning, "planned the restore"));
+    }
+    Ok(())
 }
 
 /// Creates the dialer for peer connections from the network and the node key.

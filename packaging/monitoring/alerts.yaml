@@ -146,7 +146,7 @@ groups:
           action: "`quorate cluster health` names the node. Repair or remove it, and delete the files that it has set aside."
 
       - alert: QuorateArchiveFails
-        expr: max by (job, kind) (quorate_condition{kind=~"archive_damaged|archive_refused|tiering_stalled|restore_failed"}) > 0
+        expr: max by (job, kind) (quorate_condition{kind=~"archive_damaged|archive_refused|archive_unreachable|tiering_stalled|restore_failed|restore_waiting"}) > 0
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -1,13 +1,18 @@
 //! Backups: the administration of the archive, and the restore of a topic.
 
+use quorate_cluster_config::{Timeline, TopicName};
 use quorate_protocol::{
-    ARCHIVE_SINCE, ApiError, ArchiveRequest, ArchiveStatus, ErrorCode, RestoreTopicRequest, RestoredTopic,
+    ARCHIVE_SINCE, ApiError, ArchiveRequest, ArchiveStatus, ErrorCode, RESTORE_PLANS_SINCE, RestorePeriod, RestorePlan,
+    RestoreRequest, RestoreTopicRequest, RestoredTopic, TopicInfo, TopicOptionsRequest,
 };
 
 use crate::{client::Client, connection::NodeApi, error::Error, place::Place};
 
 fn not_upgraded() -> ApiError {
-    ApiError::new(ErrorCode::NotUpgraded, "the node runs an older build that does not support archives; upgrade it")
+    ApiError::new(
+        ErrorCode::NotUpgraded,
+        "the node runs an older build that does not support this use of the archive; upgrade it",
+    )
 }
 
 impl Client {
@@ -32,7 +37,8 @@ impl Client {
     /// [`Error::Refused`] with [`ErrorCode::InvalidRequest`] if the archive has no such topic, or with
     /// [`ErrorCode::TopicExists`].
     pub async fn restore_topic(&self, request: RestoreTopicRequest) -> Result<RestoredTopic, Error> {
-        let call = self.call(format!("restore topic {}", request.name)).about(Place::of_topic(&request.new_name));
+        let call =
+            self.call(format!("restore topic {}", request.name)).about(Place::of_topic(&request.new_name)).held();
         let ask = |api: NodeApi, context| {
             let request = request.clone();
             async move {
@@ -46,5 +52,77 @@ impl Client {
         let restored = self.router().call_any_tracked(call, ask).await.map_err(|(error, _)| error)?;
         self.router().topology_mut().note_metadata_index(restored.metadata_index);
         Ok(restored)
+    }
+
+    /// As [`restore_topic`](Self::restore_topic), but it can also restore the offsets of groups, or only plan. Make a dry run
+    /// first to get the plan's warnings before anything changes.
+    ///
+    /// # Errors
+    /// Also [`ErrorCode::GroupNotEmpty`], and [`ErrorCode::NotUpgraded`] while a node runs an older build.
+    pub async fn restore(&self, request: RestoreRequest) -> Result<RestorePlan, Error> {
+        let call =
+            self.call(format!("restore topic {}", request.topic.name)).about(Place::of_topic(&request.topic.new_name));
+        let ask = |api: NodeApi, context| {
+            let request = request.clone();
+            async move {
+                if api.version < RESTORE_PLANS_SINCE {
+                    Ok(Err(not_upgraded()))
+                } else {
+                    api.restore(context, request).await
+                }
+            }
+        };
+        let plan = self.router().call_any(call.held(), ask).await?;
+        self.router().topology_mut().note_metadata_index(plan.metadata_index);
+        Ok(plan)
+    }
+
+    /// Returns the times to which the topics of one name can be restored, or else those of the cluster and its deleted topics.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] with [`ErrorCode::InvalidRequest`] if the archive cannot be read.
+    pub async fn restore_periods(&self, topic: Option<&TopicName>) -> Result<Vec<RestorePeriod>, Error> {
+        let ask = |api: NodeApi, context| async move {
+            if api.version < RESTORE_PLANS_SINCE {
+                Ok(Err(not_upgraded()))
+            } else {
+                api.restore_periods(context, topic.cloned()).await
+            }
+        };
+        self.router().call_any(self.call("list the points of the archive").held(), ask).await
+    }
+
+    /// Returns the bytes that the nodes have downloaded for one or all of the restores in progress, and their total so far.
+    ///
+    /// # Errors
+    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time.
+    pub async fn restore_progress(&self, topic: Option<&TopicName>) -> Result<(u64, u64), Error> {
+        let ask = |api: NodeApi, context| async move {
+            if api.version < RESTORE_PLANS_SINCE {
+                Ok(Err(not_upgraded()))
+            } else {
+                api.restore_progress(context, topic.cloned()).await
+            }
+        };
+        self.router().call_any(self.call("read the progress of the restore"), ask).await
+    }
+
+    /// Returns the timeline of a topic, which shows whether a stored offset has survived its restores and recoveries.
+    ///
+    /// # Errors
+    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time.
+    pub async fn timeline(&self, topic: &TopicInfo) -> Result<Timeline, Error> {
+        let call = self.call(format!("read the timeline of topic {}", topic.name)).about(Place::of_topic(&topic.name));
+        let min_metadata_index = self.router().topology().metadata_index().max(topic.created_at);
+        let request = TopicOptionsRequest { topic: topic.id, min_metadata_index };
+        // No topic has a timeline while an older node is in the cluster.
+        let ask = |api: NodeApi, context| async move {
+            if api.version < RESTORE_PLANS_SINCE {
+                Ok(Ok(Timeline::default()))
+            } else {
+                api.timeline(context, request).await
+            }
+        };
+        self.router().call_any(call, ask).await
     }
 }

@@ -60,7 +60,7 @@ pub use connector::{ByteStream, Dialer};
 pub use quorate_cluster_config::{
     ANONYMOUS, Address, AddressError, ClientKey, ClusterId, ClusterRight, Grant, GrantError, GroupRight, LoginName,
     LoginNameError, Name, NameError, NamePattern, NodeId, PASSWORD, PartitionId, PartitionIndex, PatternError,
-    ProducerId, Quota, QuotaKind, QuotaOf, ReplicaId, TopicConfig, TopicId, TopicName, TopicNameError,
+    ProducerId, Quota, QuotaKind, QuotaOf, ReplicaId, Timeline, TopicConfig, TopicId, TopicName, TopicNameError,
     TopicOptionChanges, TopicOptions, TopicPattern, TopicRight, TransactionalId, TransactionalIdError, limits,
     topic_options,
 };
@@ -73,13 +73,14 @@ pub use quorate_protocol::{
     GroupInfo, GroupState, GroupSummary, HealingRequest, HealingStatus, Isolation, KeyIndexInfo, LeavingInfo, MemberId,
     MemberInfo, MemberSettings, MetadataRecoveryInfo, MissingInfo, MoveInfo, MoveState, NodeHealing, NodeInfo,
     NodeState, OffsetQuery, OpenTransaction, OutlookInfo, OwnRights, PartitionInfo, PartitionTransactions,
-    PassProgress, PeersInfo, PeersState, Problem, ProducerEpoch, RecoveryInfo, ReplicaInfo, ReplicaRole,
-    RestoreTopicRequest, RestoredOffsets, RestoredTopic, SecurityInfo, ServeFrom, SurvivorInfo, TasksResponse as Tasks,
-    Tls, TopicInfo, TransactionInfo, TransactionState, UserInfo, coordinator_of, transaction_coordinator_of,
+    PassProgress, PeersInfo, PeersState, Problem, ProducerEpoch, RecoveryInfo, ReplicaInfo, ReplicaRole, RestorePeriod,
+    RestorePlan, RestoreRequest, RestoreTopicRequest, RestoredOffsets, RestoredTopic, SecurityInfo, ServeFrom,
+    SurvivorInfo, TasksResponse as Tasks, Tls, TopicInfo, TransactionInfo, TransactionState, UserInfo, coordinator_of,
+    transaction_coordinator_of,
 };
 #[doc(hidden)]
 pub use quorate_protocol::{
-    connect_tcp,
+    connect_tcp, decode as decode_message,
     tls::{check_certificate, shown_authority},
 };
 pub use quorate_record::{

@@ -149,6 +149,16 @@ impl ChaosCluster {
     /// # Errors
     /// If they do not form a cluster in time.
     pub async fn start(size: u16, shape: Shape, directory: &Path) -> Result<Self, String> {
+        Self::start_as(size, shape, directory, None).await
+    }
+
+    /// As [`start`](Self::start). A restored cluster has the `login` of its source, but another CA.
+    pub(super) async fn start_as(
+        size: u16,
+        shape: Shape,
+        directory: &Path,
+        login: Option<Credentials>,
+    ) -> Result<Self, String> {
         shape.kind.program()?;
         let mut cluster = Self {
             nodes: Vec::new(),
@@ -167,7 +177,16 @@ impl ChaosCluster {
             cluster.put(endpoint, WayIn::Seeds(seeds.clone())).await?;
         }
         cluster.nodes.iter_mut().for_each(Node::start);
-        all_up(&cluster.nodes, FORM_MAX).await?;
+        let Some(login) = login else { return all_up(&cluster.nodes, FORM_MAX).await.map(|()| cluster) };
+        for address in cluster.nodes.iter().map(Node::client_address) {
+            let log_in = async || {
+                let stream = tokio::net::TcpStream::connect(&address).await.map_err(|error| error.to_string())?;
+                let authority = quorate::shown_authority(stream).await.map_err(|error| error.to_string())?;
+                let login = Credentials { authority, ..login.clone() };
+                connect(&login.servers(&address), FORM_MAX).await.map(|_| login)
+            };
+            cluster.credentials = Some(eventually("the restored cluster accepts the login", FORM_MAX, log_in).await?.0);
+        }
         Ok(cluster)
     }
 

@@ -243,7 +243,7 @@ async fn phases(
         streams.finish().await;
     }
     if let Some(backup) = backup {
-        facts.archive = Some(backup.finish(cluster).await);
+        facts.archive = Some(backup.finish(cluster, recorder).await);
     }
     stop(cluster, defects).await;
     find_refused(cluster, &damaged, &failed, defects);

@@ -6,7 +6,7 @@ use std::{
     time::Instant,
 };
 
-use super::{Call, KeyedCall, LedgerCall, Operation, Outcome, PartitionKey, StreamCall};
+use super::{Call, Keyed, KeyedCall, LedgerCall, Operation, Outcome, PartitionKey, StreamCall};
 
 /// The maximum number of operations and read records that a history may hold: some 2 GiB. When they are reached, the
 /// run ends its faults.
@@ -116,6 +116,22 @@ impl Recorder {
     #[must_use]
     pub fn position(&self, process: u32, partition: PartitionKey) -> u64 {
         self.history().positions.get(&(process, partition)).copied().unwrap_or_default()
+    }
+
+    /// The writes to the compacted topic that may have taken effect, with their partitions and their offsets, if known.
+    #[must_use]
+    pub fn keyed_writes(&self) -> Vec<(u32, Option<u64>, Keyed)> {
+        let write = |operation: &Operation| match operation.call {
+            Call::Keyed(KeyedCall::Write { record, outcome: Outcome::Ok(offset) }) => {
+                Some((operation.partition.index, Some(offset), record))
+            }
+            Call::Keyed(KeyedCall::Write { record, outcome: Outcome::Info(_) }) => {
+                Some((operation.partition.index, None, record))
+            }
+            _ => None,
+        };
+        let history = self.history();
+        history.operations.iter().chain(history.begun.values()).filter_map(write).collect()
     }
 
     /// Returns true if the history has reached its limit.

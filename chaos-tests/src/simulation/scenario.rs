@@ -188,8 +188,7 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
         lasting: Vec::from_iter(lasting),
         network: Network::Memory,
         clients: clients.to_vec(),
-        // A restored cluster has another CA, which the clients of a run do not know.
-        secure: random.chance(1, 8) && !has_archive,
+        secure: random.chance(1, 8),
         has_archive,
         has_compaction: limits.has_compaction.unwrap_or(has_feature(COMPACTION_STREAM, 2, 3)),
         transactions,

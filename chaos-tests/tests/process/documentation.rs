@@ -138,7 +138,10 @@ async fn run(project: &Path, page: &Path, commands: &str) -> Vec<String> {
     }
     shell.arg("-v").arg(at("page.sh")).current_dir(directory.path());
     shell.env("project", project).env("failures", at("failures")).env("base_port", base_port.to_string());
-    shell.env("QUORATE_SERVER", servers.join(",")).env("HOME", directory.path());
+    // A secure cluster has a context, which the variable would override.
+    shell
+        .envs((!commands.contains("--secure")).then(|| ("QUORATE_SERVER", servers.join(","))))
+        .env("HOME", directory.path());
     shell.env("XDG_STATE_HOME", at("state")).env("XDG_CONFIG_HOME", at("config"));
     shell.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).process_group(0);
     let mut shell = shell.spawn().unwrap();

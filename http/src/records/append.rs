@@ -12,9 +12,9 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use quorate::{
-    Record, TopicName,
+    Record, TopicInfo,
     limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX},
-    record_bytes_max,
+    partition_of_key, record_bytes_max,
 };
 use quorate_cluster_config::{Encoding, decode_text};
 use quorate_views::Misread;
@@ -28,6 +28,7 @@ use super::{
     json,
     keys::{Target, entity_tag},
     receive,
+    tags::Tags,
 };
 use crate::{
     Shared,
@@ -89,17 +90,25 @@ pub(super) async fn append(
     caller: Caller,
     InPath(topic): InPath<String>,
     uri: Uri,
-    headers: HeaderMap,
+    mut headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    handle(shared, caller, query::topic(&topic)?, None, uri, headers, body).await
+    // Reject unauthorized requests before the body uses any memory.
+    let (topic, mut tags) = (caller.client.topic(&query::topic(&topic)?).await?, Tags::default());
+    if ExpectedEnd::is_requested(&headers) {
+        let of_key = Query::only(&uri, "key").bytes("key").map(|key| partition_of_key(key, topic.config.partitions));
+        let partition = Query::only(&uri, "partition").parsed("partition", "").ok().flatten().or(of_key);
+        tags = Tags::of_partition(&caller.client, &topic, partition).await?;
+        tags.accept(&mut headers)?;
+    }
+    Ok(tags.issue(handle(shared, caller, topic, None, uri, headers, body).await))
 }
 
 /// Appends the records of a request to a topic, or to one key.
 pub(super) async fn handle(
     shared: Shared,
     caller: Caller,
-    topic: TopicName,
+    found: TopicInfo,
     target: Option<Target>,
     uri: Uri,
     headers: HeaderMap,
@@ -124,8 +133,6 @@ pub(super) async fn handle(
     }
     let key_bytes = key.as_ref().map_or(0, Bytes::len);
     let upload = Upload { caller: &caller, uri: &uri, headers: &headers, is_json: form == Form::Json, key_bytes };
-    // Reject unauthorized requests before the body uses any memory.
-    let found = caller.client.topic(&topic).await?;
     let length = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
     let bytes_max = match form {
         Form::One if length.is_some_and(|length| length <= RECORD_BYTES_MAX) => RECORD_BYTES_MAX,
@@ -152,7 +159,7 @@ pub(super) async fn handle(
         if let Some(target) = &target {
             return append_to_key(target, vec![record], None).await;
         }
-        let appended = append_to(&caller.client, &topic, &options, options.partition, vec![record]).await?;
+        let appended = append_to(&caller.client, &found.name, &options, options.partition, vec![record]).await?;
         return json(&Answer { appended: vec![appended], warning: None });
     }
     let bytes = text(bytes)?;

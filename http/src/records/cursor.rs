@@ -14,6 +14,8 @@ pub(crate) struct Cursor {
     /// The topic ID, so that offsets of a deleted topic do not skip records of a re-created one. Optional in
     /// handwritten cursors.
     pub(super) topic: Option<TopicId>,
+    /// The ID of the topic's history. After a restore or a recovery it is not 0, and follows the topic ID: `0.42~5.9f3a`.
+    pub(super) history: u64,
 }
 
 impl Cursor {
@@ -42,7 +44,7 @@ impl Cursor {
 
 impl FromIterator<(PartitionIndex, u64)> for Cursor {
     fn from_iter<I: IntoIterator<Item = (PartitionIndex, u64)>>(positions: I) -> Self {
-        Self { offsets: positions.into_iter().collect(), topic: None }
+        Self { offsets: positions.into_iter().collect(), ..Self::default() }
     }
 }
 
@@ -52,7 +54,8 @@ impl fmt::Display for Cursor {
             let separator = if index == 0 { "" } else { "-" };
             write!(formatter, "{separator}{partition}.{next_offset}")?;
         }
-        self.topic.map_or(Ok(()), |topic| write!(formatter, "~{topic}"))
+        self.topic.map_or(Ok(()), |topic| write!(formatter, "~{topic}"))?;
+        if self.history == 0 { Ok(()) } else { write!(formatter, ".{:x}", self.history) }
     }
 }
 
@@ -61,9 +64,12 @@ impl FromStr for Cursor {
 
     fn from_str(text: &str) -> Result<Self, ()> {
         let read = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse::<u64>().ok());
-        let (text, topic) = match text.split_once('~') {
-            Some((text, topic)) => (text, Some(TopicId(read(topic).flatten().ok_or(())?))),
-            None => (text, None),
+        let (text, topic, history) = match text.split_once('~') {
+            Some((text, topic)) => {
+                let (topic, history) = topic.split_once('.').unwrap_or((topic, "0"));
+                (text, Some(TopicId(read(topic).flatten().ok_or(())?)), u64::from_str_radix(history, 16).map_err(drop)?)
+            }
+            None => (text, None, 0),
         };
         let mut positions = BTreeMap::new();
         for position in text.split('-') {
@@ -75,7 +81,7 @@ impl FromStr for Cursor {
                 return Err(());
             }
         }
-        Ok(Self { offsets: positions, topic })
+        Ok(Self { offsets: positions, topic, history })
     }
 }
 
@@ -85,7 +91,7 @@ mod tests {
 
     #[test]
     fn a_cursor_is_read_back_as_it_was_written() {
-        for text in ["0.0", "0.42-1.17", "0.42-1.17~5", "7.18446744073709551615"] {
+        for text in ["0.0", "0.42-1.17", "0.42-1.17~5", "0.42~5.9f3a", "7.18446744073709551615"] {
             assert_eq!(text.parse::<Cursor>().map(|cursor| cursor.to_string()).as_deref(), Ok(text));
         }
     }

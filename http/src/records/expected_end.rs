@@ -27,6 +27,10 @@ impl ExpectedEnd {
         })
     }
 
+    pub(super) fn is_requested(headers: &HeaderMap) -> bool {
+        headers.contains_key(IF_MATCH) || headers.contains_key(IF_NONE_MATCH)
+    }
+
     pub(super) fn allows(&self, end: u64) -> bool {
         self.one_of.as_ref().is_none_or(|ends| ends.contains(&end)) && !self.none_of.contains(&end)
     }

@@ -19,6 +19,7 @@ use super::{
     read, socket,
     stream::{Form, answer, whole},
     subscriber::{Step, Subscriber},
+    tags::Tags,
 };
 use crate::{
     Shared,
@@ -159,6 +160,7 @@ pub(super) async fn respond(
     let limit = options.limit.unwrap_or(RECORDS_DEFAULT);
     let deadline = Instant::now() + options.wait;
     let gap_problem = |gap: read::Gap| gap.problem(cursor.clone(), |next| next_url(&parts.uri, next));
+    let tags = if let Some(key) = &key { Tags::of_key(&caller.client, &info, key).await? } else { Tags::default() };
     let version = match &key {
         Some(key) => Some(keys::version(&caller.client, &info, key).await?).filter(|version| version.is_indexed),
         None => None,
@@ -185,7 +187,7 @@ pub(super) async fn respond(
     let tag = version
         .and_then(|version| version.last_offset.max(last))
         .filter(|tag| Some(*tag) < only.and_then(|partition| page.next.get(partition)));
-    Ok((keys::entity_tag(tag), page_answer(page, &parts.uri)).into_response())
+    Ok(tags.issue((keys::entity_tag(tag), page_answer(page, &parts.uri))))
 }
 
 fn page_answer(Page { parts, next }: Page, uri: &Uri) -> Response {

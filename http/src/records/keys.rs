@@ -6,7 +6,7 @@ use axum::{
     body::Bytes,
     extract::{Request, State},
     http::{HeaderMap, HeaderName, StatusCode, Uri, header},
-    response::{IntoResponse, Response},
+    response::Response,
 };
 use percent_encoding::percent_decode_str;
 use quorate::{
@@ -21,6 +21,7 @@ use super::{
     fetch::{Added, Fetch, FetchError, Memory, Sink},
     get,
     single::FirstRecord,
+    tags::Tags,
 };
 use crate::{
     Shared,
@@ -77,7 +78,7 @@ pub(super) async fn value(State(shared): State<Shared>, caller: Caller, uri: Uri
     Query::read(&uri, &[])?;
     let topic = &client.topic(&topic).await?;
     let (budget, partition) = (&shared.read_bytes, partition_of_key(&key, topic.config.partitions));
-    let isolation = Isolation::Committed;
+    let (isolation, tags) = (Isolation::Committed, Tags::of_key(client, topic, &key).await?);
     let fetch =
         Fetch { budget, client, topic, partition, from: 0, isolation, key: Some(&key), bytes: 1, timeout: None };
     let failed = |error| match error {
@@ -98,14 +99,16 @@ pub(super) async fn value(State(shared): State<Shared>, caller: Caller, uri: Uri
     // If compaction has removed that record meanwhile, this finds a later one.
     let found = Fetch { from, ..fetch }.run(FirstRecord(None), RECORD_BYTES_MAX).await.map_err(failed)?.decoded;
     let (offset, record) = found.sink.0.ok_or_else(|| missing("has no record with this key"))?;
-    let value = record.value.ok_or_else(|| missing("has a tombstone for this key").with_end(offset))?;
+    let Some(value) = record.value else {
+        return Ok(tags.issue(missing("has a tombstone for this key").with_end(offset)));
+    };
     let headers = [
         (header::CONTENT_TYPE, "application/octet-stream"),
         (header::CONTENT_DISPOSITION, "attachment"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::CACHE_CONTROL, "no-store"),
     ];
-    Ok((headers, entity_tag(Some(offset)), found.claim.hold(value)).into_response())
+    Ok(tags.issue((headers, entity_tag(Some(offset)), found.claim.hold(value))))
 }
 
 /// Returns the offset of a key's last record without an index.
@@ -197,10 +200,13 @@ pub(super) async fn append(
     caller: Caller,
     request: Request,
 ) -> Result<Response, Problem> {
-    let (parts, body) = request.into_parts();
+    let (mut parts, body) = request.into_parts();
     let (topic, key) = topic_and_key(&parts.uri)?;
+    let topic = caller.client.topic(&topic).await?;
+    let tags = Tags::of_key(&caller.client, &topic, &key).await?;
+    tags.accept(&mut parts.headers)?;
     let target = Target { key, expected: expected(&parts.headers)? };
-    append::handle(shared, caller, topic, Some(target), parts.uri, parts.headers, body).await
+    Ok(tags.issue(append::handle(shared, caller, topic, Some(target), parts.uri, parts.headers, body).await))
 }
 
 /// The key of an append, and its condition.

@@ -34,6 +34,7 @@ mod socket;
 mod stream;
 mod subscriber;
 mod table;
+mod tags;
 mod tail;
 mod transaction;
 

@@ -52,11 +52,13 @@ pub(super) async fn offsets(
 ) -> Result<Response, Problem> {
     let (topic, partition) = (query::topic(&topic)?, number::<PartitionIndex>(&partition, "partition")?);
     let start = caller.client.offset(&topic, partition, OffsetQuery::First).await?;
+    let tags =
+        super::tags::Tags::of_partition(&caller.client, &caller.client.topic(&topic).await?, Some(partition)).await?;
     let ends = caller.client.partition_transactions(&topic, partition).await?;
     let end = ends.end_offset;
     let last_stable_offset = Some(ends.last_stable_offset).filter(|stable| *stable < end);
     let headers = [(header::ETAG, format!("\"{end}\"")), (header::CACHE_CONTROL, "no-store".to_owned())];
-    Ok((headers, json(&Offsets { partition, start, end, last_stable_offset })?).into_response())
+    Ok(tags.issue((headers, json(&Offsets { partition, start, end, last_stable_offset })?)))
 }
 
 /// Get the value of a record

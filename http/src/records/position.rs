@@ -3,7 +3,7 @@
 use std::{str::FromStr, time::SystemTime};
 
 use futures::{StreamExt, TryStreamExt, stream};
-use quorate::{Client, Isolation, OffsetQuery, PartitionIndex, TimeKind, TopicInfo, TopicName};
+use quorate::{Client, Isolation, OffsetQuery, PartitionIndex, TimeKind, Timeline, TopicInfo, TopicName};
 use quorate_cluster_config::{moment, visible};
 use quorate_views::readable_offset;
 
@@ -108,9 +108,10 @@ pub(crate) async fn resolve(
     position: Position,
     isolation: Isolation,
 ) -> Result<Cursor, Problem> {
+    let timeline = client.timeline(topic).await?;
     let mut cursor = match position {
         Position::Offset(offset) => partitions.iter().map(|partition| (*partition, offset)).collect(),
-        Position::After(cursor) => resume(client, topic, partitions, cursor).await?,
+        Position::After(cursor) => resume(client, (topic, &timeline), partitions, cursor).await?,
         Position::Newest(count) => newest::find(budget, client, topic, partitions, count, isolation).await?,
         Position::First => offsets(client, topic, partitions, OffsetQuery::First).await?,
         Position::Last => ends(client, topic, partitions, isolation).await?,
@@ -118,7 +119,7 @@ pub(crate) async fn resolve(
             offsets_by(client, topic, partitions, (OffsetQuery::AtTime { ms }, by), isolation).await?
         }
     };
-    cursor.topic = Some(topic.id);
+    (cursor.topic, cursor.history) = (Some(topic.id), timeline.id());
     Ok(cursor)
 }
 
@@ -165,12 +166,22 @@ async fn offsets_by(
 /// Resumes from a cursor. Partitions that it does not include were added later and are read from the start.
 async fn resume(
     client: &Client,
-    topic: &TopicInfo,
+    (topic, timeline): (&TopicInfo, &Timeline),
     partitions: &[PartitionIndex],
     cursor: Cursor,
 ) -> Result<Cursor, Problem> {
     if cursor.topic.is_some_and(|id| id != topic.id) {
         return Err(replaced(&topic.name));
+    }
+    let is_lost = |partition: &PartitionIndex| {
+        !timeline.contains(cursor.history, *partition, cursor.get(*partition).unwrap_or(0))
+    };
+    if let Some(partition) = cursor.topic.and(cursor.partitions().find(is_lost)) {
+        let detail = format!(
+            "topic {} was restored or recovered, and partition {partition} has lost records that this cursor has read: start over, for example with ?from=first",
+            topic.name
+        );
+        return Err(Problem::new(axum::http::StatusCode::CONFLICT, "history-changed", detail));
     }
     if let Some(other) = cursor.partitions().find(|named| !partitions.contains(named)) {
         return Err(match other < topic.config.partitions {

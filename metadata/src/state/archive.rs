@@ -1,15 +1,15 @@
 //! The schedule of the archive, the part of the metadata that it holds, and the topics that are being restored from it.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use quorate_cluster_config::{
-    ANONYMOUS, ClusterId, NodeId, PartitionId, ReplicaId, TopicConfig, TopicId, TopicName, TopicOptionChanges,
-    TopicOptions, topic_options::ARCHIVE_LEVEL,
+    ANONYMOUS, ClusterId, NodeId, PartitionId, ReplicaId, Timeline, TopicConfig, TopicId, TopicName,
+    TopicOptionChanges, TopicOptions, topic_options::ARCHIVE_LEVEL,
 };
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Assignment, Counters, MetadataState, NoKafkaBatches, Row, TopicRow,
+    Assignment, BackupRow, Counters, MetadataState, NoKafkaBatches, Row, TopicRow,
     recoveries::{IDS_SKIPPED, PRODUCER_IDS_SKIPPED},
 };
 use crate::command::{MetadataRefusal, MetadataReply};
@@ -65,8 +65,8 @@ pub struct RestoreRow {
 pub struct Catalog {
     /// The topics, by name.
     pub topics: Vec<ArchivedTopic>,
-    /// Users, credentials, permissions and quotas.
-    users: Vec<Row>,
+    /// Users, credentials, permissions and quotas. Since level 12, also timelines and ancestors.
+    rows: Vec<Row>,
     /// The topics that are left out, because they are still being restored.
     pub restoring: Vec<TopicId>,
     next_topic: u64,
@@ -136,7 +136,7 @@ impl MetadataState {
         });
         Catalog {
             topics: topics.collect(),
-            users: self.users.rows().collect(),
+            rows: self.users.rows().chain(self.descent_rows()).collect(),
             restoring: self.restores.keys().copied().collect(),
             next_topic: self.counters.topic,
             next_producer: self.counters.producer,
@@ -167,12 +167,22 @@ impl MetadataState {
                 topic.name
             )));
         }
-        let rows = vec![Row::Archive(ArchiveRow {
+        if schedule.is_none() && self.archive.schedule.is_some() && self.tracks_backup().is_ok() {
+            for topic in self.topics().filter(|topic| self.topic_options(topic.id).is_archived()) {
+                self.topic_options(topic.id)
+                    .check_unprotected(&topic.name, "stop its backup")
+                    .map_err(MetadataRefusal::Invalid)?;
+            }
+        }
+        let mut rows = vec![Row::Archive(ArchiveRow {
             schedule,
             former_schedule: self.archive.schedule.or(self.archive.former_schedule),
             repairs: self.archive.repairs + u64::from(is_repair),
             ..self.archive
         })];
+        if is_repair && self.backup.newest.is_some() {
+            rows.push(Row::Backup(Arc::new(BackupRow { newest: None, ..self.backup().clone() })));
+        }
         self.load(rows.clone());
         Ok((MetadataReply::ArchiveChanged, rows))
     }
@@ -228,11 +238,12 @@ impl MetadataState {
             Row::Counters(Counters { topic, producer, ..next.counters }),
             Row::Archive(ArchiveRow { generation: catalog.generation + 1, ..ArchiveRow::default() }),
         ];
-        last.extend(catalog.users.iter().filter_map(|row| match row {
+        last.extend(catalog.rows.iter().filter_map(|row| match row {
             Row::UsersChangedAt(_) => Some(Row::UsersChangedAt(index)),
             // A cluster that was formed with a secret keeps requiring authentication.
             Row::User(user) if user.name.as_str() == ANONYMOUS && !self.is_open() && catalog.is_open() => None,
             Row::User(_) | Row::Quota(_) | Row::ClientKey(_) | Row::RevokedKey { .. } => Some(row.clone()),
+            Row::Timeline { .. } | Row::Ancestors(_) => Some(row.clone()),
             _ => None,
         }));
         next.load(last.clone());
@@ -253,7 +264,12 @@ impl MetadataState {
 
     pub(super) fn archive_rows(&self) -> impl Iterator<Item = Row> {
         let archive = (self.archive != ArchiveRow::default()).then_some(Row::Archive(self.archive));
-        archive.into_iter().chain(self.restores.values().cloned().map(Row::Restore))
+        let backup = (*self.backup != BackupRow::default()).then(|| Row::Backup(self.backup.clone()));
+        archive
+            .into_iter()
+            .chain(backup)
+            .chain(self.descent_rows())
+            .chain(self.restores.values().cloned().map(Row::Restore))
     }
 }
 
@@ -270,10 +286,33 @@ impl Catalog {
         self.next_topic == later.next_topic
     }
 
+    /// The timelines of the topics that were restored or recovered.
+    #[must_use]
+    pub fn timelines(&self) -> BTreeMap<TopicId, Timeline> {
+        let of = |row: &Row| match row {
+            Row::Timeline { topic, timeline } => Some((*topic, timeline.as_deref()?.clone())),
+            _ => None,
+        };
+        self.rows.iter().filter_map(of).collect()
+    }
+
+    /// Prepares it for a new cluster, which has this parent and these timelines. Pass `None` below level 12.
+    pub fn descend(&mut self, descent: Option<(ClusterId, BTreeMap<TopicId, Timeline>)>) {
+        let earlier =
+            self.rows.iter().find_map(|row| if let Row::Ancestors(all) = row { Some(all.clone()) } else { None });
+        self.rows.retain(|row| !matches!(row, Row::Timeline { .. } | Row::Ancestors(_)));
+        let Some((parent, timelines)) = descent else { return };
+        self.rows.push(Row::Ancestors(Arc::new([&[parent], &earlier.unwrap_or_default()[..]].concat())));
+        self.rows.extend(
+            timelines.into_iter().map(|(topic, timeline)| Row::Timeline { topic, timeline: Some(timeline.into()) }),
+        );
+    }
+
     /// Returns true if the cluster required no authentication.
-    fn is_open(&self) -> bool {
+    #[must_use]
+    pub fn is_open(&self) -> bool {
         let mut state = MetadataState::default();
-        state.load(self.users.clone());
+        state.load(self.rows.clone());
         state.is_open()
     }
 }

@@ -43,6 +43,7 @@ pub struct Levels {
 /// | 10 | the topic options `index.keys` and `protected` |
 /// | 11 | the archive, and restores from it |
 /// | 12 | automatic rebuilds, and the rejoining of damaged nodes |
+/// | 12 | the newest point of the archive; timelines; a protected topic keeps its backup and its replicas |
 pub const LEVELS: Levels = Levels { min: 1, max: 12 };
 
 /// The level that introduces batches from Kafka clients.

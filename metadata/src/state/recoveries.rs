@@ -2,7 +2,7 @@
 //!
 //! Recoveries are recorded, so that operators can later see what may have been lost, and when.
 
-use quorate_cluster_config::{NodeId, PartitionId, ReplicaId, TopicId, limits};
+use quorate_cluster_config::{NodeId, PartitionId, ReplicaId, Timeline, TopicId, limits};
 use serde::{Deserialize, Serialize};
 
 use super::{Assignment, AuditRecord, Counters, Leaving, MetadataState, NodeRow, Row, Tombstone, TopicRow};
@@ -102,6 +102,18 @@ impl MetadataState {
         let tombstone = |gone: &Assignment| Tombstone { replica: gone.replica, node: gone.node, keep_files: true };
         rows.extend(lost.iter().map(|gone| Row::Tombstone(tombstone(gone))));
         rows.push(Row::Recovery(RecoveryRow { decided: recovery.clone(), index, to, lost }));
+        if self.tracks_backup().is_ok() {
+            // The time distinguishes recoveries in two restores of one point.
+            let (id, end) = (
+                (recovery.decided_at_ms.cast_unsigned() << 16) ^ index,
+                recovery.high_watermark.min(recovery.log_end_offset),
+            );
+            let timeline = self.timeline(partition.topic).map(|known| Timeline::clone(known)).unwrap_or_default();
+            rows.push(Row::Timeline {
+                topic: partition.topic,
+                timeline: Some(timeline.recovered(id, partition.index, end).into()),
+            });
+        }
         rows.extend(self.outdated_recovery().map(Row::RecoveryGone));
         self.load(rows.clone());
         Ok((MetadataReply::PartitionRecovered { replica: to.replica }, rows))

@@ -128,6 +128,7 @@ impl MetadataState {
         let mut rows: Vec<Row> = replicas.chain(self.end_moves(topic)).chain([Row::TopicGone(id)]).collect();
         rows.extend(self.options_row(id, TopicOptions::default()));
         rows.extend(self.restore_gone(id));
+        rows.extend(self.timeline(id).map(|_| Row::Timeline { topic: id, timeline: None }));
         self.load(rows.clone());
         Ok((MetadataReply::TopicDeleted { topic: id }, rows))
     }
@@ -154,7 +155,13 @@ impl MetadataState {
         };
         let before = self.topic_options(id);
         self.check_tiering(before, &options)?;
-        if let Some(action) = options.loss_since(&config, (before, &topic.config)).filter(|_| options.is_protected()) {
+        let fewer_copies = (before.is_archived() && !options.is_archived())
+            .then_some("stop its backup")
+            .or((config.replication_factor < topic.config.replication_factor).then_some("lower its replication factor"))
+            .filter(|_| self.tracks_backup().is_ok());
+        if let Some(action) =
+            options.loss_since(&config, (before, &topic.config)).or(fewer_copies).filter(|_| options.is_protected())
+        {
             before.check_unprotected(name, action).map_err(MetadataRefusal::Invalid)?;
         }
         if added > 0 && (options.has_key_index() || before.has_key_index()) {

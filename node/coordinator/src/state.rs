@@ -309,7 +309,11 @@ impl CoordinatorState {
         Ok(now_committed)
     }
 
-    pub(crate) fn check_committer(
+    /// Checks that these offsets may be committed.
+    ///
+    /// # Errors
+    /// If the committer does not own their partitions, or is outside a group that is active.
+    pub fn check_committer(
         &self,
         name: &Name,
         committer: Committer,

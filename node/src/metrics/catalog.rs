@@ -54,7 +54,7 @@ catalog! {
         UNHEALTHY_CONDITIONS: Gauge "unhealthy_conditions" []
             "Conditions that prevent writes or reads on this node; see quorate_condition";
         FITNESS: Gauge "fitness" [fitness]
-            "1 for the fitness of this node: fit, recovering, slow, partitioned, full, stalled or failed";
+            "1 for the fitness of this node: fit, recovering, no_archive, slow, partitioned, full, stalled or failed";
         HEALING_ACTIONS: Counter "healing_actions" [action]
             "Self-healing actions of this node: demote (it became unfit), reopen (one of its replicas), rebuild (a replica of another node) and rejoin (it admitted a damaged node)";
         LEADER_COUNT: Gauge "leader_count" []

@@ -51,7 +51,7 @@ pub(crate) fn check<E>(
         Call::OffsetAtTimestamp { request } => topic(request.topic, TopicAccess::See),
         Call::ArrivalTime { request } => topic(request.topic, TopicAccess::See),
         Call::PartitionCount { request } => topic(request.topic, TopicAccess::See),
-        Call::TopicOptions { request } => topic(request.topic, TopicAccess::See),
+        Call::TopicOptions { request } | Call::Timeline { request } => topic(request.topic, TopicAccess::See),
         Call::Outlook { topic: id } => topic(*id, TopicAccess::See),
         Call::ReleaseProducer { request } => topic(request.topic, TopicAccess::Write),
         Call::CompactionInfo { request } => topic(request.topic, TopicAccess::See),
@@ -80,7 +80,7 @@ pub(crate) fn check<E>(
         | Call::Certificate {}
         | Call::AllocateProducerId {} => require(Requirement::Known),
         Call::Coordinate { request } => check_group(&request.request, require),
-        Call::Conditions {} => require(Requirement::Cluster(ClusterRight::Monitor)),
+        Call::Conditions {} | Call::RestoreProgress { .. } => require(Requirement::Cluster(ClusterRight::Monitor)),
         Call::Archive { request: quorate_protocol::ArchiveRequest::Status }
         | Call::Healing { request: quorate_protocol::HealingRequest::Status } => {
             require(Requirement::Cluster(ClusterRight::Monitor))
@@ -89,6 +89,8 @@ pub(crate) fn check<E>(
         | Call::Archive { .. }
         | Call::Healing { .. }
         | Call::RestoreTopic { .. }
+        | Call::Restore { .. }
+        | Call::RestorePeriods { .. }
         | Call::AddNode { .. }
         | Call::RemoveNode { .. }
         | Call::Rebalance {}
@@ -161,7 +163,7 @@ macro_rules! with_all_calls {
             ReleaseProducer FetchAny Security Authority Certificate ChangeAuthority
             CreateTopicWithOptions AlterTopicWithOptions TopicOptions FetchSparse Compact CompactionInfo Erasure
             TransactionsTopic CoordinateTransaction ProduceInTransaction CommitInTransaction FetchUncommitted PartitionTransactions
-            PendingOffsets ReadKey ProduceIf KeyIndex Archive RestoreTopic Healing)
+            PendingOffsets ReadKey ProduceIf KeyIndex Archive RestoreTopic Healing Restore RestorePeriods RestoreProgress Timeline)
     };
 }
 

@@ -4,7 +4,7 @@ use std::{pin::pin, sync::Arc, time::Duration};
 
 use futures::StreamExt;
 use quorate_cluster_config::{
-    NodeId, PartitionId, ProducerId, TopicId, TopicName, TopicOptions, TransactionalId, limits,
+    NodeId, PartitionId, ProducerId, Timeline, TopicId, TopicName, TopicOptions, TransactionalId, limits,
 };
 use quorate_metadata::{GroupAccess, MetadataState, TopicRow};
 use quorate_node_broker::{
@@ -32,10 +32,10 @@ use quorate_protocol::{
     FetchResponse, GroupResponse, HealingRequest, HealingStatus, InTransaction, Isolation, KeyIndexInfo, KeyRequest,
     KeyResponse, OffsetsRequest, OffsetsResponse, OutlookInfo, PartitionCountRequest, PartitionTransactions,
     PendingOffsetsRequest, ProduceRequest, ProduceResponse, QuorateApi, QuorateApiRequest, QuorateApiResponse,
-    RecoverRequest, ReleaseRequest, RemoveNodeRequest, RestoreTopicRequest, RestoredTopic, SecurityRequest,
-    SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest,
-    TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse, TransactionOffsets,
-    TransactionRequest, TransactionResponse, TrimRequest, TrimResponse, WithOptions,
+    RecoverRequest, ReleaseRequest, RemoveNodeRequest, RestorePeriod, RestorePlan, RestoreRequest, RestoreTopicRequest,
+    RestoredTopic, SecurityRequest, SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest, TopicInfo,
+    TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse,
+    TransactionOffsets, TransactionRequest, TransactionResponse, TrimRequest, TrimResponse, WithOptions,
 };
 use tarpc::{
     context::Context,
@@ -219,7 +219,9 @@ impl QuorateApi for Server {
     }
 
     async fn delete_topic(self, context: Context, request: DeleteTopicRequest) -> Result<u64, ApiError> {
-        admin::delete_topic(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+        let (session, deadline) = (&self.session, work_until(context.deadline));
+        Box::pin(session.broker.archive.back_up_before_deletion(session.member()?, request.id, deadline)).await;
+        admin::delete_topic(session.member()?, &session.access, request, deadline).await
     }
 
     async fn drain(self, context: Context, request: DrainRequest) -> Result<u64, ApiError> {
@@ -323,6 +325,25 @@ impl QuorateApi for Server {
     async fn restore_topic(self, context: Context, request: RestoreTopicRequest) -> Result<RestoredTopic, ApiError> {
         let (session, deadline) = (&self.session, work_until(context.deadline));
         Box::pin(session.broker.archive.restore_topic(session.member()?, &session.access, request, deadline)).await
+    }
+
+    async fn restore(self, context: Context, request: RestoreRequest) -> Result<RestorePlan, ApiError> {
+        let (session, deadline) = (&self.session, work_until(context.deadline));
+        Box::pin(session.broker.archive.restore(session.member()?, &session.access, request, deadline)).await
+    }
+
+    async fn restore_periods(self, _: Context, topic: Option<TopicName>) -> Result<Vec<RestorePeriod>, ApiError> {
+        Box::pin(quorate_node_broker::archive::periods_of_cluster(self.session.member()?, topic)).await
+    }
+
+    async fn restore_progress(self, _: Context, topic: Option<TopicName>) -> Result<(u64, u64), ApiError> {
+        Ok(Box::pin(self.session.broker.archive.restore_progress(self.session.member()?, topic)).await)
+    }
+
+    async fn timeline(self, _: Context, request: TopicOptionsRequest) -> Result<Timeline, ApiError> {
+        let member = self.session.member()?;
+        member.wait_for_metadata(request.min_metadata_index).await?;
+        Ok(member.metadata.state().timeline(request.topic).map(|known| Timeline::clone(known)).unwrap_or_default())
     }
 
     async fn key_index(self, context: Context, partition: PartitionId) -> Result<KeyIndexInfo, ApiError> {

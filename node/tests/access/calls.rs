@@ -155,6 +155,7 @@ fn on_topics(topic: TopicId) -> Vec<Sample> {
         sample(Call::Produce { request: produce }, WRITE, READ),
         sample(Call::ReleaseProducer { request: release }, WRITE, READ),
         sample(Call::Trim { request: TrimRequest { topic, partition, before: 0 } }, MANAGE, WRITE),
+        sample(Call::Timeline { request: TopicOptionsRequest { topic, min_metadata_index: 0 } }, READ, &[]),
         sample(Call::TopicOptions { request: TopicOptionsRequest { topic, min_metadata_index: 0 } }, READ, &[]),
         sample(Call::AlterTopicWithOptions { request: alter.clone().into() }, MANAGE, WRITE),
         sample(Call::CreateTopicWithOptions { request: create.clone().into() }, MANAGE, WRITE),
@@ -277,6 +278,8 @@ fn on_the_cluster(place: &Targets) -> Vec<Sample> {
         Call::RestoreTopic {
             request: quorate_protocol::RestoreTopicRequest::new(TopicName::parse("shop/orders").unwrap()),
         },
+        Call::Restore { request: quorate_protocol::RestoreTopicRequest::new(orders()).into() },
+        Call::RestorePeriods { topic: None },
         Call::CancelMoves {},
         Call::RecoverPartition { request: recover },
         Call::ChangeAuthority { change: AuthorityChange::Forget { present: another } },
@@ -299,6 +302,7 @@ fn on_the_cluster(place: &Targets) -> Vec<Sample> {
         Call::Security { request: certificate },
     ];
     let mut samples = vec![sample(Call::Conditions {}, MONITOR, &["manage */*", "manage group:*"])];
+    samples.push(sample(Call::RestoreProgress { topic: None }, MONITOR, &["manage */*"]));
     samples.extend(admin.into_iter().map(|call| sample(call, ADMIN, MOST)));
     let delete = DeleteTopicRequest { id: topic, name: orders() };
     samples.push(sample(Call::DeleteTopic { request: delete }, MANAGE, WRITE));

@@ -6,5 +6,6 @@ mod connection_limits;
 mod exchange;
 mod nodes;
 mod protocol;
+mod restores;
 mod upgrades;
 mod users;

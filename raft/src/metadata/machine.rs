@@ -306,6 +306,10 @@ fn put_row(batch: KvBatch, row: &Row) -> Result<KvBatch, KvError> {
         }
         Row::TopicOptions { topic, .. } => level_7_key(b'o', topic.0),
         Row::Healing(_) => level_7_key(b'h', 0),
+        Row::Backup(_) => level_7_key(b'b', 0),
+        Row::Ancestors(_) => level_7_key(b'b', 1),
+        Row::Timeline { topic, timeline: None } => return Ok(batch.delete(level_7_key(b't', topic.0))),
+        Row::Timeline { topic, .. } => level_7_key(b't', topic.0),
         Row::Archive(_) => level_7_key(b'a', 0),
         Row::Restore(row) => level_7_key(b'r', row.topic.0),
         Row::RestoreGone(topic) => return Ok(batch.delete(level_7_key(b'r', topic.0))),

@@ -26,6 +26,7 @@ mod pace;
 mod payload;
 mod produce;
 mod recovery;
+mod restore;
 pub mod scram;
 mod security;
 mod service;
@@ -74,6 +75,7 @@ pub use pace::Pace;
 pub use payload::{Carrier, Payload};
 pub use produce::{APPEND_TIMES_SINCE, ProduceRequest, ProduceResponse, ReleaseRequest};
 pub use recovery::{MetadataRecoveryInfo, MissingInfo, OutlookInfo, RecoverRequest, RecoveryInfo, SurvivorInfo};
+pub use restore::{RESTORE_PLANS_SINCE, RestorePeriod, RestorePlan, RestoreRequest};
 pub use security::{
     CredentialInfo, OwnRights, PeersInfo, PeersState, SecurityInfo, SecurityRequest, SecurityResponse, UserInfo,
 };

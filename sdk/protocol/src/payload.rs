@@ -162,7 +162,7 @@ impl Carrier for QuorateApiResponse {
         refuse!(
             ClusterInfo CreateTopic DeleteTopic AllocateProducerId Produce Fetch Offsets Trim Drain AddNode RemoveNode
             Rebalance CancelMoves Tasks AlterTopic Outlook RecoverPartition ConsumerGroupsTopic Coordinate FetchSparse
-            FetchUncommitted
+            FetchUncommitted Restore RestorePeriods
         );
         true
     }

@@ -5,7 +5,7 @@
 //! of one enum, [`QuorateApiRequest`], so new methods must be added at the end. A client sends a request only if the
 //! connection's version supports it.
 
-use quorate_cluster_config::{NodeId, PartitionId, ProducerId, TopicId, TopicOptions};
+use quorate_cluster_config::{NodeId, PartitionId, ProducerId, Timeline, TopicId, TopicName, TopicOptions};
 use tarpc::context::Context;
 
 use crate::{
@@ -15,10 +15,11 @@ use crate::{
     ErasureRequest, ErrorCode, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse, GroupResponse,
     HealingRequest, HealingStatus, InTransaction, KeyIndexInfo, KeyRequest, KeyResponse, OffsetsRequest,
     OffsetsResponse, OutlookInfo, PartitionCountRequest, PartitionTransactions, PendingOffsetsRequest, ProduceRequest,
-    ProduceResponse, RecoverRequest, ReleaseRequest, RemoveNodeRequest, RestoreTopicRequest, RestoredTopic,
-    SecurityRequest, SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest, TopicInfo,
-    TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse,
-    TransactionOffsets, TransactionRequest, TransactionResponse, TrimRequest, TrimResponse, WithOptions,
+    ProduceResponse, RecoverRequest, ReleaseRequest, RemoveNodeRequest, RestorePeriod, RestorePlan, RestoreRequest,
+    RestoreTopicRequest, RestoredTopic, SecurityRequest, SecurityResponse, SparseFetchResponse, TasksResponse,
+    TimestampRequest, TopicInfo, TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest,
+    TopicsResponse, TransactionOffsets, TransactionRequest, TransactionResponse, TrimRequest, TrimResponse,
+    WithOptions,
 };
 
 /// Writes the trait that nodes implement, and the tarpc service that hands all calls to it.
@@ -304,6 +305,26 @@ service! {
         fn healing(_api, _context, request: HealingRequest) -> HealingStatus {
             _ = request;
             Err(ApiError::new(crate::ErrorCode::NotUpgraded, "this node does not support self-healing"))
+        }
+        /// Since version 17: plans the restore of a topic, and starts it unless this is a dry run.
+        fn restore(_api, _context, request: RestoreRequest) -> RestorePlan {
+            drop(request);
+            Err(no_archive())
+        }
+        /// Since version 17: the times to which the cluster and its deleted topics can be restored, or the topics of one name.
+        fn restore_periods(_api, _context, topic: Option<TopicName>) -> Vec<RestorePeriod> {
+            drop(topic);
+            Err(no_archive())
+        }
+        /// Since version 17: the bytes that the nodes have downloaded for the restores in progress, and their total.
+        fn restore_progress(_api, _context, topic: Option<TopicName>) -> (u64, u64) {
+            drop(topic);
+            Err(no_archive())
+        }
+        /// Since version 17: the restores and recoveries through which a topic has passed.
+        fn timeline(_api, _context, request: TopicOptionsRequest) -> Timeline {
+            _ = request;
+            Ok(Timeline::default())
         }
     }
 }

@@ -46,6 +46,11 @@ impl Call {
     pub(crate) fn about(self, place: Box<Place>) -> Self {
         Self { place: Some(place), ..self }
     }
+
+    /// Gives one attempt the whole timeout, for work that another attempt would begin again.
+    pub(crate) fn held(self) -> Self {
+        Self { wait: self.timeout, ..self }
+    }
 }
 
 /// A response, and whether an earlier attempt of the same call may have taken effect before it.

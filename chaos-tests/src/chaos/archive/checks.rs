@@ -8,10 +8,13 @@ use quorate::{Client, Isolation, Name, Position, Record, TopicName};
 use super::clients::{ABORTED, GROUP, MIRROR, PLAIN, Seen, TIERED, text, topic};
 use crate::chaos::{
     cluster::topic_name,
-    options::{COMPACTED, LEDGER},
+    options::{COMPACTED, EVENTS, LEDGER},
 };
+use crate::history::Keyed;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
+/// The number of keys that are read through the index.
+const KEYS_READ: usize = 4;
 
 /// Records by partition and offset.
 pub(super) type Records = BTreeMap<(u32, u64), Record>;
@@ -27,6 +30,8 @@ pub(super) struct Contents {
     pub(super) committed: [Records; 2],
     group_offset: u64,
     plain_end: u64,
+    /// The ID of the history of [`PLAIN`].
+    history: u64,
 }
 
 async fn read(client: &Client, name: &TopicName, isolation: Isolation) -> Result<Records, String> {
@@ -76,6 +81,7 @@ impl Contents {
                 .max()
                 .unwrap_or(0),
             plain_end: topics.get(&plain).and_then(|records| records.keys().last()).map_or(0, |(_, last)| last + 1),
+            history: client.timeline(&client.topic(&plain).await.map_err(text)?).await.map_err(text)?.id(),
             topics,
             starts,
         })
@@ -116,6 +122,69 @@ impl Contents {
         Ok(())
     }
 
+    /// Checks that the positions of the original are valid up to the restored end, and no further.
+    pub(super) async fn check_timeline(&self, client: &Client, original: &Self) -> Result<(), String> {
+        let timeline = client.timeline(&client.topic(&topic(PLAIN)?).await.map_err(text)?).await.map_err(text)?;
+        match [self.plain_end, self.plain_end + 1].map(|end| timeline.contains(original.history, 0, end)) {
+            [true, false] => Ok(()),
+            _ => Err(format!("{PLAIN} was restored up to offset {}, but has {timeline:?}", self.plain_end)),
+        }
+    }
+
+    /// Checks the compacted topic against the `writes` up to the ends of its partitions, and reads of keys against a scan.
+    pub(super) async fn check_keys(&self, client: &Client, writes: &[(u32, Option<u64>, Keyed)]) -> Result<(), String> {
+        let (compacted, events) = (topic_name(COMPACTED)?, topic_name(EVENTS)?);
+        if let Some(records) = self.topics.get(&compacted) {
+            let consumer = client.consumer(&compacted).build().await.map_err(text)?;
+            let ends = consumer.end_offsets().await.map_err(text)?;
+            let mut acknowledged: Vec<_> = writes
+                .iter()
+                .filter_map(|(partition, offset, record)| Some((*partition, (*offset)?, *record)))
+                .collect();
+            acknowledged.retain(|(partition, offset, _)| {
+                self.starts.get(&(compacted.clone(), *partition)) <= Some(offset) && Some(offset) < ends.get(partition)
+            });
+            acknowledged.sort_by_key(|(_, offset, _)| *offset);
+            let expected: BTreeMap<_, _> = acknowledged
+                .into_iter()
+                .map(|(partition, offset, record)| ((partition, record.key), (offset, record)))
+                .collect();
+            let decoded = records.iter().filter_map(|(at, record)| Some((at, Keyed::decode(record)?)));
+            let found: BTreeMap<_, _> =
+                decoded.map(|((partition, offset), record)| ((*partition, record.key), (*offset, record))).collect();
+            for (key, (offset, record)) in expected {
+                let mut unknown = writes
+                    .iter()
+                    .filter(|(_, offset, other)| offset.is_none() && other.key == record.key)
+                    .map(|(.., other)| *other);
+                let is_right = match found.get(&key) {
+                    Some(last) => *last == (offset, record) || last.0 > offset && unknown.any(|other| other == last.1),
+                    None => record.is_tombstone() || unknown.any(Keyed::is_tombstone),
+                };
+                if !is_right {
+                    return Err(format!(
+                        "the compacted topic has {:?} instead of {record} at offset {offset}",
+                        found.get(&key)
+                    ));
+                }
+            }
+        }
+        let Some(records) = self.topics.get(&events) else { return Ok(()) };
+        let scanned = read(client, &events, Isolation::Committed).await?;
+        for key in table(records).into_keys().flatten().take(KEYS_READ) {
+            let history = client.key(&events, key.clone()).read().await.map_err(text)?;
+            if !history
+                .records
+                .iter()
+                .map(|read| &read.record)
+                .eq(scanned.values().filter(|record| record.key.as_ref() == Some(key)))
+            {
+                return Err(format!("a read of the key {key:?} differs from a scan"));
+            }
+        }
+        Ok(())
+    }
+
     /// Checks that each partition is a prefix of the original, or equal to it, as far as both still have it.
     pub(super) fn check_against(&self, original: &Self, is_equal: bool) -> Result<(), String> {
         let (compacted, ledger) = (topic_name(COMPACTED)?, topic_name(LEDGER)?);
@@ -133,6 +202,7 @@ impl Contents {
             };
             let (restored, original) =
                 (retained(restored), original.topics.get(name).map(retained).unwrap_or_default());
+            // It no longer has the records of earlier points, for which there is `check_keys`.
             if *name == compacted {
                 if is_equal && table(&restored) != table(&original) {
                     return Err(format!("the compacted topic {name} differs from the original"));

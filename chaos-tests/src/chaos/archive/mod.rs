@@ -1,10 +1,11 @@
 //! The archive in a run: faults of its store beside those of the cluster, a tiered topic, and restores at the end.
 //!
-//! A run restores its newest point, either beside the running cluster (*twin*) or after it has stopped (*lose-cluster*), and
-//! one earlier point.
+//! A run restores its newest point, either beside the running cluster (*twin*) or after it has stopped (*lose-cluster*), an
+//! earlier whole point, and a partial one. A twin runs on, and is restored again.
 
 mod checks;
 mod clients;
+mod losses;
 mod store;
 
 use std::{
@@ -21,6 +22,7 @@ use quorate::{ArchiveRequest, Client, TopicConfig, TopicName, TopicOptionChanges
 use quorate_archive::{Archive, Archives, Store};
 use quorate_cluster_config::ArchiveConfig;
 use quorate_faulty_vfs::SplitMix64;
+use quorate_testing::Credentials;
 use serde::Serialize;
 use tokio::{
     task::JoinSet,
@@ -36,6 +38,7 @@ use super::{
 };
 use crate::{
     harness::eventually,
+    history::{Keyed, Recorder},
     proxy::{Link, Rule},
 };
 use checks::Contents;
@@ -104,6 +107,8 @@ pub(super) struct Backup<'a> {
     counts: ArchiveCounts,
     faults: Arc<AtomicU64>,
     is_corrupt: Arc<AtomicBool>,
+    login: Option<Credentials>,
+    keyed_writes: Vec<(u32, Option<u64>, Keyed)>,
 }
 
 impl<'a> Backup<'a> {
@@ -164,6 +169,8 @@ impl<'a> Backup<'a> {
             counts,
             faults,
             is_corrupt,
+            login: cluster.kafka_servers().login,
+            keyed_writes: Vec::new(),
         }))
     }
 
@@ -176,7 +183,8 @@ impl<'a> Backup<'a> {
     }
 
     /// Restores the cluster, which has no other clients any more, and compares the results with it.
-    pub(super) async fn finish(mut self, cluster: &mut ChaosCluster) -> ArchiveCounts {
+    pub(super) async fn finish(mut self, cluster: &mut ChaosCluster, recorder: &Recorder) -> ArchiveCounts {
+        self.keyed_writes = recorder.keyed_writes();
         if let Err(why) = self.drill(cluster).await {
             self.defects.add(format!("archive: {why}"));
         }
@@ -187,10 +195,15 @@ impl<'a> Backup<'a> {
     async fn drill(&mut self, cluster: &mut ChaosCluster) -> Result<(), String> {
         let (client, is_corrupt) = (connect(&cluster.servers(), WITHIN).await?, self.is_corrupt.load(Relaxed));
         self.clients.client = client.clone();
-        if is_corrupt {
-            client.archive(ArchiveRequest::Repair).await.map_err(text)?;
+        let (archive, loses) = (self.archive(&self.url).await?, self.random.chance(1, 3));
+        if loses {
+            self.lose_objects(&archive).await?;
         }
-        let (archive, repaired) = (self.archive().await?, self.clients.point(WITHIN).await?);
+        let is_corrupt = is_corrupt || loses;
+        if is_corrupt {
+            self.wait_for_repair(&archive).await?;
+        }
+        let repaired = self.clients.point(WITHIN).await?;
         let aimed = match self.random.below(3) {
             0 => self.point_with_a_slow_node(cluster).await?,
             // With the short keep time, this point would expire before it is restored.
@@ -230,23 +243,34 @@ impl<'a> Backup<'a> {
             return Err(format!("the verification has failed: {problem}"));
         }
         let mut points = Vec::new();
-        for name in archive.history().await.map_err(text)?.kept() {
-            points.push((archive.hash_of(*name).await.map_err(text)?.to_string(), name.is_whole));
+        for name in archive.kept().await.map_err(text)? {
+            points.push((archive.hash_of(name).await.map_err(text)?.to_string(), name));
         }
         self.counts.points = points.len() as u64;
-        let oldest = if is_corrupt { &repaired } else { &self.first_point };
-        points.drain(..points.iter().position(|(hash, _)| hash == oldest).unwrap_or(0));
-        let at = points.iter().position(|(hash, _)| Some(hash) == aimed.as_ref());
-        let (hash, is_whole) = &points[at.unwrap_or(self.random.below(points.len() as u64) as usize)];
-        self.restore(&archive, (hash, *is_whole), &original, Restore::Earlier).await
+        points.drain(..points.iter().position(|(hash, _)| *hash == self.first_point).unwrap_or(0));
+        let repaired_in = points.iter().find(|(hash, _)| *hash == repaired).map_or(0, |(_, name)| name.round);
+        for is_whole in [true, false] {
+            let mut some: Vec<_> = points.iter().filter(|(_, name)| name.is_whole == is_whole).collect();
+            let at = some.iter().position(|(hash, _)| Some(hash) == aimed.as_ref());
+            let at = at.unwrap_or(self.random.below(some.len().max(1) as u64) as usize);
+            some.rotate_left(at);
+            for (hash, name) in some {
+                // Points from before the repair stay damaged.
+                if !is_corrupt || name.round >= repaired_in || losses::check(&archive, *name).await.is_ok() {
+                    self.restore(&archive, (hash, is_whole), &original, Restore::Earlier).await?;
+                    break;
+                }
+            }
+        }
+        Ok(())
     }
 
     fn topics(&self) -> Result<Vec<TopicName>, String> {
         self.options.topics().into_iter().map(topic_name).chain([PLAIN, TIERED, MIRROR].map(topic)).collect()
     }
 
-    async fn archive(&self) -> Result<Archive, String> {
-        let config = ArchiveConfig { restore_from: Some(self.url.clone()), ..ArchiveConfig::default() };
+    async fn archive(&self, url: &str) -> Result<Archive, String> {
+        let config = ArchiveConfig { restore_from: Some(url.to_owned()), ..ArchiveConfig::default() };
         Archives::new(&config, |_| self.store.clone()).sources().await.map_err(text)?.pop().ok_or_else(String::new)
     }
 
@@ -297,7 +321,7 @@ impl<'a> Backup<'a> {
             cluster.nodes[at].kill_9();
             cluster.nodes[at].hold_sync(false);
         }
-        let newest = archive.history().await.map_err(text)?.kept().last().copied().ok_or("it has no point")?;
+        let newest = archive.kept().await.map_err(text)?.pop().ok_or("it has no point")?;
         for at in [leader, follower] {
             cluster.nodes[at].start();
         }
@@ -322,8 +346,13 @@ impl<'a> Backup<'a> {
         let network = if self.options.simulated.is_some() { Network::Memory } else { Network::PeerProxies };
         let shape = Shape { kind: self.options.nodes, network, segment_bytes: SEGMENT_BYTES, settings };
         let checked = async {
-            let mut cluster =
-                ChaosCluster::start(if kind == Restore::Interrupted { 3 } else { 1 }, shape, &directory).await?;
+            let mut cluster = ChaosCluster::start_as(
+                if kind == Restore::Interrupted { 3 } else { 1 },
+                shape,
+                &directory,
+                self.login.clone(),
+            )
+            .await?;
             for node in cluster.nodes.iter_mut().filter(|_| kind == Restore::Interrupted) {
                 sleep(Duration::from_millis(self.random.below(300))).await;
                 node.kill_9();
@@ -336,6 +365,8 @@ impl<'a> Backup<'a> {
             self.counts.records_restored += restored.topics.values().map(|records| records.len() as u64).sum::<u64>();
             restored.check_against(original, kind != Restore::Earlier)?;
             restored.check()?;
+            restored.check_keys(&client, &self.keyed_writes).await?;
+            restored.check_timeline(&client, original).await?;
             if is_whole {
                 let seen = self.clients.seen();
                 restored.check_whole(&seen, seen.points.get(hash).copied().unwrap_or_default())?;
@@ -343,9 +374,13 @@ impl<'a> Backup<'a> {
             let clients = Clients { client: client.clone(), seen: Arc::default() };
             clients.append_and_commit().await?;
             if kind == Restore::Twin {
-                client.archive(ArchiveRequest::Enable { interval: SECOND, keep: 10 * SECOND }).await.map_err(text)?;
-                clients.point(WITHIN).await?;
+                let enabled =
+                    client.archive(ArchiveRequest::Enable { interval: SECOND, keep: LONG_KEEP }).await.map_err(text)?;
+                let (own, hash) =
+                    (self.archive(&enabled.location.unwrap_or_default()).await?, clients.point(WITHIN).await?);
                 wait_for_restores(&client, true).await?;
+                let twin = Contents::of(&client, &self.topics()?).await?;
+                Box::pin(self.restore(&own, (&hash, true), &twin, Restore::Again)).await?;
             }
             let panic = cluster
                 .nodes
@@ -366,6 +401,8 @@ enum Restore {
     /// The newest point, onto three nodes that lose power meanwhile.
     Interrupted,
     Earlier,
+    /// The first point of a twin.
+    Again,
 }
 
 async fn wait_for_restores(client: &Client, with_copies: bool) -> Result<(), String> {

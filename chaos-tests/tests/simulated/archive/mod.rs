@@ -1,7 +1,9 @@
 //! The archive in a directory.
 
 mod backup;
+mod mistakes;
 mod tiering;
+mod upkeep;
 
 use std::{
     fs,
@@ -10,8 +12,8 @@ use std::{
 };
 
 use quorate::{
-    ArchivePoint, ArchiveRequest, Client, Isolation, Name, PartitionId, Position, Record, RestoreTopicRequest,
-    TopicAlteration, TopicConfig, TopicName, TopicOptionChanges,
+    ArchivePoint, ArchiveRequest, Client, Isolation, Name, PartitionId, Position, Record, RestorePlan, RestoreRequest,
+    RestoreTopicRequest, TopicAlteration, TopicConfig, TopicName, TopicOptionChanges,
 };
 use quorate_chaos_tests::harness::{Cluster, NodeKind, until};
 use tempfile::TempDir;
@@ -19,6 +21,7 @@ use tempfile::TempDir;
 use crate::WITHIN;
 
 const SECOND: Duration = Duration::from_secs(1);
+const HOUR: Duration = Duration::from_secs(3_600);
 
 struct Source {
     cluster: Cluster,
@@ -44,6 +47,15 @@ fn files(directory: &Path) -> Vec<PathBuf> {
     let mut files: Vec<_> = entries.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect();
     files.sort();
     files
+}
+
+fn copy(from: &Path, to: &Path) {
+    for path in files(from) {
+        let target = to.join(path.strip_prefix(from).unwrap());
+        fs::create_dir_all(target.parent().unwrap()).unwrap();
+        // An unfinished object may be gone.
+        drop(fs::copy(path, target));
+    }
 }
 
 async fn read(client: &Client, topic: &str) -> Vec<Read> {
@@ -98,7 +110,8 @@ impl Source {
         let cluster = Cluster::start_with(NodeKind::Simulated, size, &[&settings, more].concat()).await;
         let client = cluster.client().await;
         for topic in topics {
-            let config = TopicConfig { partitions: 1, replication_factor: 3, ..TopicConfig::default() };
+            let config =
+                TopicConfig { partitions: 1, replication_factor: size.min(3).into(), ..TopicConfig::default() };
             let options = TopicOptionChanges::new().set("segment.bytes", 1 << 20).index_keys();
             client.create_topic_with_options(&name(topic), config, options).await.unwrap();
         }
@@ -122,6 +135,21 @@ impl Source {
             found.filter(|found| found.is_done).ok_or(String::new())
         };
         until("the verification", WITHIN, done).await.problems
+    }
+
+    async fn plan(&self, request: RestoreTopicRequest) -> Result<RestorePlan, String> {
+        let mut request = RestoreRequest::from(request);
+        request.is_dry_run = true;
+        self.client.restore(request).await.map_err(|error| error.to_string())
+    }
+
+    async fn set(&self, topic: &str, option: &str, value: &str) -> Result<(), String> {
+        let alteration = TopicAlteration::default().option(option, value);
+        self.client.alter_topic(&name(topic), &alteration).await.map(drop).map_err(|error| error.to_string())
+    }
+
+    async fn compact(&self, topic: &str) {
+        self.client.compact(&name(topic)).await.unwrap().wait(WITHIN).await.unwrap();
     }
 
     fn objects(&self, kind: &str) -> Vec<PathBuf> {

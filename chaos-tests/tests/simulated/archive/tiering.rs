@@ -130,7 +130,6 @@ async fn nothing_leaves_the_disks_before_it_was_read_back_and_damage_is_never_a_
     limit(1).await;
     assert!(wait_for_condition(&client, "tiering_stalled").await.contains(&format!("{damaged} is damaged")));
     assert!(largest_log(&client).await > 4 * SEGMENT);
-    source.point(ArchiveRequest::Repair).await;
     wait_for_tail(&client).await;
 
     let oldest = source.objects("chunks").remove(0);
@@ -146,7 +145,7 @@ async fn nothing_leaves_the_disks_before_it_was_read_back_and_damage_is_never_a_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_point_is_not_whole_if_a_trim_has_overtaken_its_upload() {
+async fn a_trim_does_not_overtake_an_upload() {
     let source = Source::with(3, &[], 3_600 * SECOND, &[("QUORATE_ARCHIVE__BYTES_PER_SECOND", "200KiB")]).await;
     source.point(ArchiveRequest::Now).await;
     let client = &source.client;
@@ -160,9 +159,7 @@ async fn a_point_is_not_whole_if_a_trim_has_overtaken_its_upload() {
     let trimmed_ms = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
     client.trim(&name(TOPIC), 0, 42).await.unwrap();
     source.point(ArchiveRequest::Now).await;
-    let before = RestoreTopicRequest { time_ms: Some(trimmed_ms), ..request(TOPIC, "before") };
-    let restored = client.restore_topic(before).await;
-    assert!(restored.is_err(), "no whole point has the records from before the trim: {restored:?}");
+    assert_eq!(source.restore_topic(TOPIC, "before", Some(trimmed_ms)).await.len(), 45);
     assert_eq!(source.restore_topic(TOPIC, "after", None).await.len(), 3);
 }
 
@@ -218,4 +215,23 @@ async fn changes_that_would_lose_archived_records_are_rejected() {
     let options = TopicOptionChanges::new().tiered(Some(SECOND), None);
     let error = client.create_topic_with_options(&name(TOPIC), TopicConfig::default(), options).await.unwrap_err();
     assert!(error.to_string().contains("quorate archive enable"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_chunk_is_reported_and_a_trim_gives_it_up() {
+    let source = Source::start(&[], 60 * SECOND).await;
+    let client = source.tiered().await;
+    let expected = fill(&client, 0..40).await;
+    wait_for_tail(&client).await;
+    source.point(ArchiveRequest::Now).await;
+    fs::remove_file(source.objects("chunks").remove(0)).unwrap();
+    assert!(
+        wait_for_condition(&client, "archive_damaged")
+            .await
+            .contains("is missing (topic events, partition 0, before offset ")
+    );
+    assert!(source.plan(request(TOPIC, "copy")).await.unwrap_err().contains("is missing"));
+    client.trim(&name(TOPIC), 0, 3).await.unwrap();
+    source.point(ArchiveRequest::Now).await;
+    assert!(source.restore_topic(TOPIC, "copy", None).await == expected[3..]);
 }

@@ -5,11 +5,12 @@ use std::num::NonZeroU16;
 use std::time::Duration;
 
 use clap::Args;
-use quorate_cluster_config::Name;
+use quorate::RestorePlan;
+use quorate_cluster_config::{Name, moment};
 use serde::Serialize;
 
 use super::DirArg;
-use crate::commands::archive;
+use crate::commands::archive::{self, offline};
 use crate::context::Context;
 use crate::error::{Failure, note, warn};
 use crate::interrupt::interrupted;
@@ -63,7 +64,7 @@ pub(crate) struct StartArgs {
     #[arg(long, value_name = "URL", value_parser = location)]
     archive: Option<String>,
     /// Restore a new cluster from this archive, by default from its newest point
-    #[arg(long, value_name = "URL", conflicts_with = "secure", value_parser = location)]
+    #[arg(long, value_name = "URL", value_parser = location)]
     restore_from: Option<String>,
     /// The time up to which it is restored, such as 2027-01-31T12:00 or @-2h
     #[arg(long, value_name = "TIME", requires = "restore_from")]
@@ -71,6 +72,9 @@ pub(crate) struct StartArgs {
     /// The hash of the point to restore, instead of a time
     #[arg(long, value_name = "HASH", requires = "restore_from", conflicts_with = "restore_to")]
     restore_point: Option<String>,
+    /// Show what would be restored, and start nothing
+    #[arg(long, requires = "restore_from")]
+    dry_run: bool,
 }
 
 #[derive(Serialize)]
@@ -98,6 +102,11 @@ pub(crate) async fn run(context: &Context, args: StartArgs) -> Result<(), Failur
     let context = context.with_timeout_default(wait::START_TIMEOUT_DEFAULT);
     let dir = args.dir.resolve()?;
     let program = binary::find()?;
+    let plan = plan_restore(&program, &args).await?;
+    if args.dry_run {
+        return context.show(&archive::PlanView::from(&plan.ok_or_else(offline::older_node)?));
+    }
+    let context = context.renewed();
     let lock = dir.lock(context.deadline()).await?;
     let is_new = dir.load()?.is_none();
     let mut cluster = cluster(&dir, &args)?;
@@ -122,6 +131,9 @@ pub(crate) async fn run(context: &Context, args: StartArgs) -> Result<(), Failur
         secure::bootstrap_secured(&dir, &mut cluster, name)?;
     }
 
+    if let Some(plan) = plan {
+        note(&format!("restoring the point of {}", moment::format(plan.time_ms)));
+    }
     let mut started = Vec::new();
     let formed = tokio::select! {
             formed = async {
@@ -152,7 +164,7 @@ pub(crate) async fn run(context: &Context, args: StartArgs) -> Result<(), Failur
     };
     drop(lock);
     if args.restore_from.is_some()
-        && let Err(failure) = wait_for_restore(&context, &cluster).await
+        && let Err(failure) = wait_for_restore(&context, &dir, &cluster).await
     {
         if args.detach {
             return Err(Failure::message(format!("{failure}; the nodes keep running")));
@@ -177,8 +189,27 @@ pub(crate) async fn run(context: &Context, args: StartArgs) -> Result<(), Failur
     if args.detach { Ok(()) } else { stay(&dir, started).await }
 }
 
-async fn wait_for_restore(context: &Context, cluster: &LocalCluster) -> Result<(), Failure> {
+/// Prints the warnings of the restore, if there is one and the node's build can plan it.
+async fn plan_restore(program: &std::path::Path, args: &StartArgs) -> Result<Option<RestorePlan>, Failure> {
+    if args.restore_from.is_none() {
+        return Ok(None);
+    }
+    let flags = [("from", &args.restore_from), ("to", &args.restore_to), ("point", &args.restore_point)];
+    let flags: Vec<_> =
+        flags.into_iter().filter_map(|(flag, value)| Some(format!("--restore-{flag}={}", value.as_ref()?))).collect();
+    let plan: Option<RestorePlan> = offline::try_report(program, &flags, &["plan"]).await?;
+    plan.iter().flat_map(|plan| &plan.warnings).for_each(|warning| warn(warning));
+    Ok(plan)
+}
+
+async fn wait_for_restore(context: &Context, dir: &LocalDir, cluster: &LocalCluster) -> Result<(), Failure> {
     let client = secure::administrator(cluster, context.timeout()).await?;
+    if cluster.context.is_none() && !client.security().await?.is_open {
+        let dir_flag = dir.flag();
+        note(&format!(
+            "to log in to the restored cluster, run `quorate local stop{dir_flag}` and `quorate local start{dir_flag} --secure --detach`"
+        ));
+    }
     tokio::select! {
         restored = archive::wait_for_restores(context, &client, None, RESTORE_WAIT) => restored,
         _ = interrupted() => Err(Failure::message("stopped waiting for the restore, see `quorate archive status`")),

@@ -4,12 +4,13 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use clap::Args;
-use quorate::{Client, OutlookInfo, PartitionIndex, TopicName};
+use quorate::{ArchiveRequest, Client, OutlookInfo, PartitionIndex, RestoreRequest, RestoreTopicRequest, TopicName};
+use quorate_cluster_config::moment;
 use quorate_views::{OutlookView, RecoverView, Verdict};
 
 use crate::args::TopicArg;
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Failure, warn};
 use crate::output::{View, nodes};
 
 /// The interval for checking whether the partitions have leaders again.
@@ -65,6 +66,7 @@ pub(crate) async fn run(context: &Context, args: RecoverArgs) -> Result<(), Fail
             )));
         }
     }
+    warn_if_archived(context, &client, name, &outlooks).await;
     let mut view = RecoverView::new(name, &outlooks);
     let mut decided = Ok(());
     if args.accept_data_loss {
@@ -89,6 +91,38 @@ pub(crate) async fn run(context: &Context, args: RecoverArgs) -> Result<(), Fail
         )));
     }
     Ok(())
+}
+
+/// Warns if the archive has records that a recovery loses, or may have them.
+async fn warn_if_archived(context: &Context, client: &Client, name: &TopicName, outlooks: &[OutlookInfo]) {
+    let (context, mut lost) = (context.renewed(), outlooks.iter().filter(|outlook| !outlook.has_majority).peekable());
+    if lost.peek().is_none() || name.is_system() {
+        return;
+    }
+    let status = context.within("checking the archive", client.archive(ArchiveRequest::Status)).await;
+    let (Ok(Some(_)), Ok(new_name)) =
+        (status.map(|status| status.schedule), TopicName::parse(&format!("unused-{}", rand::random::<u64>())))
+    else {
+        return;
+    };
+    let mut request =
+        RestoreRequest::from(RestoreTopicRequest { name: name.clone(), new_name, time_ms: None, allows_partial: true });
+    request.is_dry_run = true;
+    let plan = match context.within("reading the archive", client.restore(request)).await {
+        Ok(plan) => plan,
+        Err(failure) => return warn(&format!("cannot tell whether the archive has more records: {failure}")),
+    };
+    for OutlookInfo { partition, survivors, .. } in lost {
+        let archived = plan.topics.first().and_then(|(_, ends)| ends.get(*partition as usize));
+        if let Some(end) =
+            archived.filter(|end| **end > survivors.first().map_or(0, |survivor| survivor.log_end_offset))
+        {
+            warn(&format!(
+                "the archive has more of partition {partition}, up to offset {end}; to get these records, run `quorate topic restore {name} --to {} --partial --as NEW_NAME` before that point expires",
+                moment::format(plan.time_ms)
+            ));
+        }
+    }
 }
 
 /// Waits until the recovered partitions have leaders, at most for `--timeout`.

@@ -3,15 +3,15 @@
 use std::time::SystemTime;
 
 use clap::Args;
-use quorate::{PartitionId, RestoreTopicRequest, TopicName};
+use quorate::{Client, ErrorCode, PartitionId, RestoreRequest, RestoreTopicRequest, RestoredOffsets, TopicName};
 use quorate_cluster_config::moment;
 use serde::Serialize;
 
 use crate::args::TopicArg;
-use crate::commands::archive::{WaitArg, wait_for_restores};
+use crate::commands::archive::{PlanView, SEARCH_TIMEOUT, WaitArg, wait_for_restores};
 use crate::context::Context;
 use crate::error::{Failure, warn};
-use crate::output::{View, count, time};
+use crate::output::{View, count};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -36,6 +36,9 @@ pub(crate) struct RestoreArgs {
     /// Also commit the offsets that consumer groups had in the topic; the groups must have no members
     #[arg(long)]
     groups: bool,
+    /// Show what would be restored, and change nothing
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     wait: WaitArg,
 }
@@ -45,38 +48,57 @@ struct RestoredView {
     restored: String,
     time_ms: i64,
     groups: Vec<String>,
+    warnings: Vec<String>,
 }
 
 pub(super) async fn run(context: &Context, args: RestoreArgs) -> Result<(), Failure> {
+    let context = context.with_timeout_default(SEARCH_TIMEOUT);
     let (client, name) = (context.connect().await?, args.new_name.as_ref().unwrap_or(&args.topic.topic));
-    let request = RestoreTopicRequest {
+    let mut request = RestoreRequest::from(RestoreTopicRequest {
         name: args.topic.topic.clone(),
         new_name: name.clone(),
         time_ms: args.to,
         allows_partial: args.partial,
-    };
-    let restored = context.within("restoring the topic", client.restore_topic(request)).await?;
+    });
+    (request.with_groups, request.is_dry_run) = (args.groups, true);
+    let (time_ms, offsets, warnings) =
+        match context.within("planning the restore", client.restore(request.clone())).await {
+            Err(failure) if failure.is(ErrorCode::NotUpgraded) && !args.dry_run => {
+                let (time_ms, offsets) =
+                    context.within("restoring the topic", restore_unplanned(&client, request)).await?;
+                (time_ms, offsets, Vec::new())
+            }
+            planned => {
+                let plan = planned?;
+                plan.warnings.iter().for_each(|warning| warn(warning));
+                if args.dry_run {
+                    return context.show(&PlanView::from(&plan));
+                }
+                (request.point, request.is_dry_run) = (plan.point, false);
+                context.renewed().within("restoring the topic", client.restore(request)).await?;
+                (plan.time_ms, plan.offsets, plan.warnings)
+            }
+        };
+    wait_for_restores(&context, &client, Some(name), args.wait.wait).await?;
+    let groups = offsets.iter().filter(|_| args.groups).map(|of_group| of_group.group.to_string()).collect();
+    context.show(&RestoredView { restored: name.to_string(), time_ms, groups, warnings })
+}
+
+/// Restores a topic while a node runs an older build. Returns the time of the point, and its offsets.
+async fn restore_unplanned(client: &Client, request: RestoreRequest) -> Result<(i64, Vec<RestoredOffsets>), Failure> {
+    let (restored, name) = (client.restore_topic(request.topic.clone()).await?, &request.topic.new_name);
     if restored.has_newer_partial {
         warn("a newer point may have more records, but is partial; --partial uses it");
     }
-    let topic = context.renewed().within("fetching the topic", client.topic(name)).await?.id;
-    let (mut groups, mut failures) = (Vec::new(), Vec::new());
-    // Before the partitions are available, so that no consumer starts without its offsets.
-    for of_group in restored.offsets.iter().filter(|_| args.groups) {
+    let topic = client.topic(name).await?.id;
+    for RestoredOffsets { group, offsets } in restored.offsets.iter().filter(|_| request.with_groups) {
         let offsets: Vec<_> =
-            of_group.offsets.iter().map(|&(index, offset)| (PartitionId { topic, index }, Some(offset))).collect();
-        match client.reset_group(&of_group.group, &offsets).await {
-            Ok(()) => groups.push(of_group.group.to_string()),
-            Err(error) => failures.push(error.to_string()),
-        }
+            offsets.iter().map(|&(index, offset)| (PartitionId { topic, index }, Some(offset))).collect();
+        let advice =
+            |error| format!("{error}; topic {name} lacks offsets: stop its consumers, delete it, and restore it again");
+        client.reset_group(group, &offsets).await.map_err(|error| Failure::message(advice(error)))?;
     }
-    wait_for_restores(context, &client, Some(name), args.wait.wait).await?;
-    context.show(&RestoredView { restored: name.to_string(), time_ms: restored.time_ms, groups })?;
-    let Some(first) = failures.first() else { return Ok(()) };
-    Err(Failure::message(format!(
-        "the offsets of {} were not restored: {first}",
-        count(failures.len() as u64, "group")
-    )))
+    Ok((restored.time_ms, restored.offsets))
 }
 
 impl View for RestoredView {
@@ -86,6 +108,6 @@ impl View for RestoredView {
         } else {
             format!(", with the offsets of {}", count(self.groups.len() as u64, "group"))
         };
-        format!("restored topic {} as of {}{groups}", self.restored, time(self.time_ms))
+        format!("restored topic {} as of {}{groups}", self.restored, moment::format(self.time_ms))
     }
 }

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 use super::{execute, system_topics};
 use crate::{
     access::{Access, Requirement},
-    errors,
+    archive, errors,
 };
 
 fn invalid(error: impl ToString) -> ApiError {
@@ -89,6 +89,14 @@ pub async fn topic_alteration(
         let config = state.topic(id).map(|row| row.config.clone()).unwrap_or_default();
         alteration = alteration.including(&changes, &config).map_err(|_| errors::system_topic(&name))?;
         system_topics::check(&name, &alteration, access.is_admin(&state))?;
+    }
+    let (mut after, mut config) =
+        (state.topic_options(id).clone(), state.topic(id).map(|row| row.config.clone()).unwrap_or_default());
+    let is_valid = options.checked().is_ok_and(|changes| after.apply(&changes, &mut config).is_ok());
+    if is_valid && after.is_tiered() && !state.topic_options(id).is_tiered() && archive::has_runs(member, id).await {
+        return Err(invalid(format!(
+            "topic {name} has compacted records, which cannot be tiered; trim them or let them expire first, or copy the topic"
+        )));
     }
     state.topic_alteration(id, name, alteration, &options, live).map_err(invalid)
 }

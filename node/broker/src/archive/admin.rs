@@ -2,26 +2,20 @@
 
 use std::{ops::RangeInclusive, sync::Arc, time::Duration};
 
-use quorate_archive::{PointName, Report};
-use quorate_cluster_config::{
-    TopicOptionChanges,
-    topic_options::{RETENTION_BYTES, RETENTION_MS},
-};
-use quorate_metadata::{ArchiveSchedule, ArchivedTopic, MetadataCommand, RestoreRow, RestoreSource};
+use quorate_archive::Report;
+use quorate_cluster_config::TopicId;
+use quorate_metadata::{ArchiveSchedule, BackupChange, MetadataCommand, RestoreRow};
 use quorate_node_cluster::Member;
-use quorate_protocol::{
-    ApiError, ArchivePoint, ArchiveRequest, ArchiveStatus, ArchiveVerification, ErrorCode, RestoreTopicRequest,
-    RestoredOffsets, RestoredTopic,
-};
-use tokio::time::{Instant, timeout_at};
+use quorate_protocol::{ApiError, ArchivePoint, ArchiveRequest, ArchiveStatus, ArchiveVerification, ErrorCode};
+use quorate_raft::WallClock;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{
-    ArchiveService, archives,
+    ArchiveService,
     calls::{CALL_TIMEOUT, Request, Response},
-    own_archive,
+    invalid, own_archive,
     restore::available_partitions,
-    rounds::led_term,
-    source::{catalog, check_chunks, group_rows, offsets_in},
+    rounds::{Finder, led_term},
     text,
 };
 use crate::{
@@ -34,14 +28,30 @@ const MARKER_TIMEOUT: Duration = Duration::from_secs(5);
 const DAY: Duration = Duration::from_secs(86_400);
 const INTERVAL_BOUNDS: RangeInclusive<Duration> = Duration::from_secs(1)..=DAY;
 const KEEP_BOUNDS: RangeInclusive<Duration> = Duration::from_secs(10)..=DAY.saturating_mul(3_650);
+/// The longest time that the deletion of a topic waits for a point, and the interval at which it asks.
+const DELETION_WAIT_MAX: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// It does not wait if rounds have failed for this long.
+const FAILING_AFTER: Duration = Duration::from_secs(60);
 
-fn invalid(message: impl Into<String>) -> ApiError {
-    ApiError::new(ErrorCode::InvalidRequest, message.into())
+/// Converts a report for clients.
+#[must_use]
+pub fn verification(report: &Report, is_done: bool) -> ArchiveVerification {
+    let Report { points, points_total, bytes, newest, problems, .. } = report.clone();
+    ArchiveVerification { is_done, points, points_total, bytes, hash: newest.map(text), problems }
 }
 
-fn verification(report: &Report, is_done: bool) -> Option<ArchiveVerification> {
-    let Report { points, points_total, bytes, newest, problems, .. } = report.clone();
-    Some(ArchiveVerification { is_done, points, points_total, bytes, hash: newest.map(text), problems })
+/// Returns the end of a grace period, if points would expire at once because the keep time is shortened or sweeps resume.
+async fn grace_period(member: &Member, keep: Duration) -> Result<Option<i64>, String> {
+    let (state, now_ms) = (member.metadata.state(), member.clock.now_ms());
+    let before = match state.archive().schedule {
+        Some(schedule) => Some(schedule).filter(|schedule| schedule.keep > keep),
+        None => state.archive().former_schedule,
+    };
+    let Some(before) = before.filter(|_| state.tracks_backup().is_ok()) else { return Ok(None) };
+    let is_expired = |time_ms| time_ms < now_ms - keep.as_millis() as i64;
+    let expired = own_archive(member)?.newest(is_expired, |_| true).await.map_err(text)?;
+    Ok(expired.map(|_| now_ms + before.keep.min(DAY).as_millis() as i64))
 }
 
 impl ArchiveService {
@@ -66,6 +76,10 @@ impl ArchiveService {
                     .await
                     .unwrap_or_else(|_| Err("the archive did not respond in time".to_owned()));
                 let (schedule, is_empty) = (Some(ArchiveSchedule { interval, keep }), created.map_err(invalid)?);
+                if let Some(until_ms) = grace_period(member, keep).await.map_err(invalid)? {
+                    execute(member, access, MetadataCommand::Backup(BackupChange::PauseExpiry(until_ms)), deadline)
+                        .await?;
+                }
                 execute(member, access, MetadataCommand::SetArchive { schedule, is_empty }, deadline)
                     .await
                     .map(|_| None)?
@@ -102,18 +116,54 @@ impl ArchiveService {
         let audit = action.map(|action| {
             PendingAudit::new(move |outcome| access.audit().record(access.event(action, "cluster".to_owned(), outcome)))
         });
-        let asked = async {
-            let leader = member.metadata.raft().status().leader_node.ok_or("the metadata group has no leader")?;
-            match self.ask(member, leader, Request::Client(request), CALL_TIMEOUT).await? {
-                Response::Status(status) => Ok(*status),
-                other => Err(format!("unexpected response {other:?}")),
-            }
-        };
-        let status = asked.await.map_err(|why: String| ApiError::new(ErrorCode::NotReady, format!("{why}; try again")));
+        let status = self
+            .ask_leader(member, request)
+            .await
+            .map_err(|why: String| ApiError::new(ErrorCode::NotReady, format!("{why}; try again")));
         if let Some(audit) = audit {
             audit.finish(access::outcome(&status));
         }
         status
+    }
+
+    async fn ask_leader(
+        self: &Arc<Self>,
+        member: &Arc<Member>,
+        request: ArchiveRequest,
+    ) -> Result<ArchiveStatus, String> {
+        let leader = member.metadata.raft().status().leader_node.ok_or("the metadata group has no leader")?;
+        match self.ask(member, leader, Request::Client(request), CALL_TIMEOUT).await? {
+            Response::Status(status) => Ok(*status),
+            other => Err(format!("unexpected response {other:?}")),
+        }
+    }
+
+    /// Waits briefly for a point, so that a restore can undo the deletion of a topic. Returns false if the topic needs none.
+    pub async fn back_up_before_deletion(
+        self: &Arc<Self>,
+        member: &Arc<Member>,
+        topic: TopicId,
+        deadline: Instant,
+    ) -> bool {
+        let state = member.metadata.state();
+        let options = state.topic_options(topic);
+        if state.archive().schedule.is_none() || !options.is_archived() || options.is_protected() {
+            return false;
+        }
+        let point = async {
+            let mut status = self.ask_leader(member, ArchiveRequest::Now).await?;
+            let round = status.next_round;
+            let is_old = status.point.as_ref().is_none_or(|point| point.age > FAILING_AFTER);
+            let is_failing = status.error.is_some() && is_old;
+            while !is_failing && status.point.is_none_or(|point| point.round < round) {
+                sleep(POLL_INTERVAL).await;
+                status = self.ask_leader(member, ArchiveRequest::Status).await?;
+            }
+            Ok::<_, String>(())
+        };
+        // The backup must not prevent a deletion. A restore says where it ends.
+        drop(timeout(DELETION_WAIT_MAX.min((deadline - Instant::now()) * 2 / 3), point).await);
+        true
     }
 
     /// Creates the archive, and checks that all nodes see it. Returns true if it has no point.
@@ -128,7 +178,7 @@ impl ArchiveService {
                 format!("{why}; all nodes must be up, and reach the same objects through archive.url")
             })?;
         }
-        Ok(archive.history().await.map_err(text)?.kept().is_empty())
+        Ok(archive.newest(|_| true, |_| true).await.map_err(text)?.is_none())
     }
 
     pub(super) fn serve_as_leader(
@@ -140,21 +190,32 @@ impl ArchiveService {
         let mut progress = self.progress.lock();
         let progress = progress.enter(term);
         match request {
-            ArchiveRequest::Now | ArchiveRequest::Repair => self.round_requested.notify_one(),
+            ArchiveRequest::Now | ArchiveRequest::Repair => {
+                self.round_requested.notify_one();
+                if state.tracks_backup().is_ok() {
+                    let (service, member, hurry) = (self.clone(), member.clone(), Request::Hurry(progress.round));
+                    tokio::spawn(async move { service.ask_all(&member, &member.reachable_nodes(), hurry).await });
+                }
+            }
             ArchiveRequest::Verify { expected } if progress.verification.as_ref().is_none_or(|last| last.is_done) => {
                 let (service, archive) = (self.clone(), own_archive(member)?);
                 progress.verification = Some(ArchiveVerification::default());
                 tokio::spawn(async move {
                     let _turn = service.sweeping.lock().await;
-                    let report = |report: &Report| service.progress.lock().verification = verification(report, false);
+                    let report =
+                        |report: &Report| service.progress.lock().verification = Some(verification(report, false));
                     let verified = archive.verify(expected.as_deref(), report).await;
                     let mut progress = service.progress.lock();
                     if let Ok(report) = &verified {
-                        progress.damage.clone_from(&report.damage);
+                        progress.damage.clear();
+                        progress.set_damage(Finder::Verification, report.damage.first().map(text));
+                        progress.suspects =
+                            report.damage.iter().filter_map(|error| Some(error.object()?.to_owned())).collect();
+                        progress.is_upkeep_requested = !report.damage.is_empty();
                     }
                     let report = verified
                         .unwrap_or_else(|error| Report { problems: vec![error.to_string()], ..Report::default() });
-                    progress.verification = verification(&report, true);
+                    progress.verification = Some(verification(&report, true));
                 });
             }
             ArchiveRequest::Verify { .. } => return Err("another verification is in progress".to_owned()),
@@ -186,78 +247,8 @@ impl ArchiveService {
             restores: state.restores().filter_map(restore).collect(),
             inheriting_partitions,
             former_schedule,
-            damage: progress.damage.clone(),
+            damage: progress.first_damage(),
             verification: progress.verification.clone(),
         })
-    }
-
-    /// Creates a topic from the cluster's own archive.
-    pub async fn restore_topic(
-        &self,
-        member: &Arc<Member>,
-        access: &Access,
-        request: RestoreTopicRequest,
-        deadline: Instant,
-    ) -> Result<RestoredTopic, ApiError> {
-        member.metadata.state().allows_archive().map_err(|not_yet| errors::below_level(&not_yet))?;
-        if let Some(name) = [&request.name, &request.new_name].into_iter().find(|name| name.is_system()) {
-            return Err(errors::system_topic(name));
-        }
-        let (source, topic, mut restored) = self.find_topic(member, request).await.map_err(invalid)?;
-        let command = MetadataCommand::RestoreTopic { source, topic, live: member.nodes_for_new_partitions().await };
-        restored.metadata_index = execute(member, access, command, deadline).await?.1;
-        // A sweep that has not seen the restore has moved its horizon before.
-        let history = own_archive(member).map_err(invalid)?.history().await;
-        if history.is_ok_and(|history| history.kept().first().is_some_and(|oldest| oldest.round > source.round)) {
-            return Err(invalid("the point has just expired; delete the new topic, and choose a later time"));
-        }
-        Ok(restored)
-    }
-
-    async fn find_topic(
-        &self,
-        member: &Member,
-        RestoreTopicRequest { name, new_name, time_ms, allows_partial }: RestoreTopicRequest,
-    ) -> Result<(RestoreSource, ArchivedTopic, RestoredTopic), String> {
-        let archive = own_archive(member)?;
-        let history = archive.history().await.map_err(text)?;
-        let find = |bytes: &[u8]| catalog(bytes).ok()?.topics.into_iter().find(|topic| topic.name == name);
-        let absent =
-            || format!("the archive has no topic {name}{}", if time_ms.is_some() { " at that time" } else { "" });
-        let choose = async |allows_partial: bool| {
-            let is_allowed = |point: &PointName| point.is_whole || allows_partial;
-            match time_ms {
-                Some(time_ms) => {
-                    Ok(history.kept().iter().copied().filter(is_allowed).rfind(|point| point.time_ms <= time_ms))
-                }
-                None => archive.newest_with(&history, is_allowed, |bytes| find(bytes).is_some()).await.map_err(text),
-            }
-        };
-        let newest = choose(true).await?.ok_or_else(absent)?;
-        let point = if allows_partial || newest.is_whole { Some(newest) } else { choose(false).await? };
-        let point = point.ok_or_else(|| format!("only partial points have topic {name}; use one with --partial"))?;
-        let snapshot = archive.snapshot(&history, point, |_| false).await.map_err(text)?;
-        let mut topic = ArchivedTopic { name: new_name, ..find(&snapshot.contents.catalog).ok_or_else(absent)? };
-        if !topic.options.is_archived() {
-            return Err(format!("topic {name} had the option archive=false, so the archive does not have its records"));
-        }
-        check_chunks(archives(member), &archive, &snapshot, Some(topic.id)).await.map_err(text)?;
-        // The records keep their times, so the old limits might delete them at once.
-        let unlimited = TopicOptionChanges::new().set(RETENTION_MS, -1).set(RETENTION_BYTES, -1);
-        topic.options.apply(&unlimited, &mut topic.config).map_err(text)?;
-        let mut offsets = Vec::new();
-        for encoded in snapshot.contents.groups.values() {
-            let rows = group_rows(&snapshot, encoded)?;
-            let of_group = rows
-                .first()
-                .map(|row| RestoredOffsets { group: row.group().clone(), offsets: offsets_in(&rows, topic.id) });
-            offsets.extend(of_group.filter(|of_group| !of_group.offsets.is_empty()));
-        }
-        let source = RestoreSource { cluster: member.identity.cluster, round: point.round };
-        Ok((
-            source,
-            topic,
-            RestoredTopic { metadata_index: 0, time_ms: point.time_ms, has_newer_partial: point != newest, offsets },
-        ))
     }
 }

@@ -5,18 +5,20 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
 use quorate_archive::Track;
-use quorate_cluster_config::{GroupId, NodeId, PartitionId, PartitionIndex, TopicName};
+use quorate_cluster_config::{GroupId, NodeId, PartitionId, PartitionIndex, TopicId, TopicName};
 use quorate_node_cluster::{Member, peers::PeerFailure};
-use quorate_protocol::{ArchiveRequest, ArchiveStatus, decode, encode};
+use quorate_protocol::{ArchiveRequest, ArchiveStatus, RestoredOffsets, decode, encode};
 use quorate_raft::Cut;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
-    ArchiveService, own_archive, text,
-    upload::{Job, Round},
+    ArchiveService,
+    access::probe,
+    own_archive, text,
+    upload::{Job, Round, restart_chains},
 };
-use crate::transaction_service::hold::BEGIN_TIMEOUT_MAX;
+use crate::{locate::find, transaction_service::hold::BEGIN_TIMEOUT_MAX};
 
 /// The time that leaders have to confirm their state, and the timeout of a request for it.
 const CONFIRM_TIMEOUT: Duration = Duration::from_millis(700);
@@ -39,6 +41,20 @@ pub(super) enum Request {
     /// Asks for the cuts of the partitions that the node leads.
     Cuts,
     Upload(Round, Vec<Job>),
+    /// Checks that the node can use the archive. This and the following requests need level 12.
+    Probe,
+    /// Stops spreading the uploads of this round.
+    Hurry(u64),
+    /// Restarts the chains that are still on these branches.
+    Restart(Vec<(PartitionId, u64)>),
+    /// Fails if a replica of the topic reads records from compacted runs.
+    CheckNoRuns(TopicId),
+    /// Commits offsets in a topic, for the groups that the node coordinates. Without a topic, only checks that it could.
+    Commit(Option<TopicId>, Vec<RestoredOffsets>),
+    /// Asks for the progress of the node's part in one restore, or in all.
+    Downloads(Option<TopicId>),
+    /// Has the metadata leader check the archive, including the object with this URL.
+    Suspect(String),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -50,6 +66,50 @@ pub(super) enum Response {
     Cuts(Vec<(PartitionId, Cut)>),
     /// The tracks that have changed, and the first error.
     Uploaded(Vec<(PartitionId, Track)>, Option<String>),
+    /// For each group, `None` if the node is not its coordinator.
+    Committed(Vec<Option<Result<(), String>>>),
+    Downloads(u64, u64),
+}
+
+fn has_runs_here(member: &Member, topic: TopicId) -> bool {
+    let count = member.metadata.state().topic(topic).map_or(0, |row| row.config.partitions);
+    (0..count).any(|index| find(member, PartitionId { topic, index }).is_ok_and(|replica| replica.has_runs()))
+}
+
+/// Returns true if a reachable replica of the topic reads records from compacted runs.
+pub(crate) async fn has_runs(member: &Member, topic: TopicId) -> bool {
+    let mut others = member.reachable_nodes();
+    others.retain(|node| *node != member.identity.node && member.metadata.state().tracks_backup().is_ok());
+    let checks = others.into_iter().map(|node| ask_peer(member, node, Request::CheckNoRuns(topic), CALL_TIMEOUT));
+    has_runs_here(member, topic) || join_all(checks).await.iter().flatten().any(Result::is_err)
+}
+
+/// The outer error is that of the call.
+async fn ask_peer(
+    member: &Member,
+    node: NodeId,
+    request: Request,
+    wait: Duration,
+) -> Result<Result<Response, String>, String> {
+    decode(&member.rpc.archive_call(node, encode(&request).map_err(text)?.into(), wait).await.map_err(text)?)
+        .map_err(text)
+}
+
+/// Cuts the partitions that this node leads. Markers may be held meanwhile, so it waits for none that is not archived.
+async fn cuts_here(member: &Member, deadline: Instant) -> Vec<(PartitionId, Cut)> {
+    let (state, mut cuts) = (member.metadata.state(), Vec::new());
+    let is_upgraded = state.tracks_backup().is_ok();
+    for replica in member.replicas.all_running().iter().filter(|replica| replica.check_leader().is_ok()) {
+        let GroupId::Partition(partition) = replica.raft().group_id() else { continue };
+        let (replica, is_empty) = (replica.clone(), is_upgraded && !state.topic_options(partition.topic).is_archived());
+        cuts.push(async move {
+            match is_empty {
+                true => Some((partition, Cut { chain_changed_at: replica.chain().0.changed_at.end, ..Cut::default() })),
+                false => Some((partition, timeout_at(deadline, replica.cut()).await.ok()?.ok()?)),
+            }
+        });
+    }
+    join_all(cuts).await.into_iter().flatten().collect()
 }
 
 impl ArchiveService {
@@ -64,8 +124,7 @@ impl ArchiveService {
             if node == member.identity.node {
                 return self.serve(member, request).await;
             }
-            let response = member.rpc.archive_call(node, encode(&request).map_err(text)?.into(), wait).await;
-            decode(&response.map_err(text)?).map_err(text)?
+            ask_peer(member, node, request, wait).await?
         };
         timeout(wait, ask).await.unwrap_or_else(|_| Err(format!("node {node} did not respond in time")))
     }
@@ -111,17 +170,31 @@ impl ArchiveService {
                 Request::Hold(_) => return Err("markers are on their way".to_owned()),
                 Request::Release(id) => Response::Released(self.transactions.release(member, id).await),
                 Request::Groups => Response::Groups(self.groups_here(member, deadline).await),
-                Request::Cuts => {
-                    let mut cuts = Vec::new();
-                    for replica in member.replicas.all_running().iter().filter(|replica| replica.check_leader().is_ok())
-                    {
-                        let GroupId::Partition(partition) = replica.raft().group_id() else { continue };
-                        let replica = replica.clone();
-                        cuts.push(
-                            async move { Some((partition, timeout_at(deadline, replica.cut()).await.ok()?.ok()?)) },
-                        );
-                    }
-                    Response::Cuts(join_all(cuts).await.into_iter().flatten().collect())
+                Request::Cuts => Response::Cuts(cuts_here(member, deadline).await),
+                Request::Suspect(url) => {
+                    let mut progress = self.progress.lock();
+                    progress.is_upkeep_requested |= progress.suspects.insert(url);
+                    Response::Done
+                }
+                Request::Probe => probe(member, true).await.map(|()| Response::Done)?,
+                Request::Hurry(round) => {
+                    self.hurried.send_replace(round);
+                    Response::Done
+                }
+                Request::Restart(branches) => restart_chains(member, branches).await.map(|()| Response::Done)?,
+                Request::CheckNoRuns(topic) if has_runs_here(member, topic) => return Err("it has runs".to_owned()),
+                Request::CheckNoRuns(_) => Response::Done,
+                Request::Commit(topic, groups) => {
+                    Response::Committed(self.commit_here(member, topic, groups, deadline).await)
+                }
+                Request::Downloads(topic) => {
+                    let downloads = self.downloads.lock();
+                    let wanted =
+                        || downloads.iter().filter(|(partition, _)| topic.is_none_or(|id| id == partition.topic));
+                    Response::Downloads(
+                        wanted().map(|(_, (done, _))| done).sum(),
+                        wanted().map(|(_, (_, all))| all).sum(),
+                    )
                 }
                 Request::Upload(round, jobs) => self.upload(member, round, jobs).await?,
             })

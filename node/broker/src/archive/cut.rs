@@ -25,6 +25,10 @@ use super::{
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 const ELECTION_PAUSE: Duration = Duration::from_millis(50);
 
+/// A cut is repeated this often before the round settles for a partial point. An election takes less time.
+const CUT_ATTEMPTS: u32 = 4;
+const CUT_PAUSE: Duration = Duration::from_secs(1);
+
 type Cuts = BTreeMap<PartitionId, (NodeId, Cut)>;
 
 /// The state of the cluster at one moment, as far as its leaders have responded.
@@ -88,15 +92,33 @@ impl ArchiveService {
         }
     }
 
+    /// Returns the first cut without a flaw, or the last attempt. After a flaw, also that of the last round, markers are held
+    /// only once all leaders respond again: otherwise commits would wait for the same timeouts in each attempt.
+    pub(super) async fn cut(self: &Arc<Self>, member: &Arc<Member>, mut had_flaw: bool) -> Result<ClusterCut, String> {
+        let (earlier, mut attempts) = (member.metadata.state(), 1..CUT_ATTEMPTS);
+        loop {
+            let mut cut = self.try_cut(member, &earlier, !had_flaw).await?;
+            if had_flaw && cut.flaw.is_none() {
+                cut = self.try_cut(member, &earlier, true).await?;
+            }
+            had_flaw = cut.flaw.is_some();
+            if !had_flaw || attempts.next().is_none() {
+                return Ok(cut);
+            }
+            sleep(CUT_PAUSE).await;
+        }
+    }
+
     /// `earlier` is the metadata before the first attempt of the round. Its partitions have had time to elect leaders.
-    pub(super) async fn cut(
+    async fn try_cut(
         self: &Arc<Self>,
         member: &Arc<Member>,
         earlier: &MetadataState,
+        holds: bool,
     ) -> Result<ClusterCut, String> {
         let (nodes, id, before) = (member.reachable_nodes(), rand::random(), member.metadata.state());
-        let has_transactions = partition_count(&before, &TopicName::transactions()) > 0;
-        let holders = if has_transactions { &nodes[..] } else { &[] };
+        let transactions = before.topic_named(&TopicName::transactions()).map(|topic| topic.id);
+        let holders = if transactions.is_some() && holds { &nodes[..] } else { &[] };
         let holding = self.ask_all(member, holders, Request::Hold(id)).await;
         let deadline = Instant::now() + ELECTION_TIMEOUT;
 
@@ -104,14 +126,19 @@ impl ArchiveService {
         // A partition that is created after this has none of the collected offsets and no marker, so it may count as empty.
         let known = current_state(member).await;
         let placed = known.iter().flat_map(|known| known.placed()).map(|placed| placed.partition);
-        let new = placed.filter(|partition| !has_partition(earlier, *partition)).collect();
+        let new = placed
+            .filter(|partition| {
+                !has_partition(earlier, *partition) && before.topic_options(partition.topic).is_archived()
+            })
+            .collect();
         let mut cuts = self.cuts(member, &nodes, new, deadline).await;
         #[cfg(feature = "planted-bugs")]
         let groups = match quorate_planted_bugs::PlantedBug::GroupsCutLast.is_planted() {
             true => self.offsets(member, &nodes).await,
             false => groups,
         };
-        let mut held = BTreeSet::new();
+        let responding = cuts.keys().filter(|partition| !holds && Some(partition.topic) == transactions);
+        let mut held: BTreeSet<_> = responding.map(|partition| partition.index).collect();
         for (node, response) in self.ask_all(member, holders, Request::Release(id)).await {
             // A hold that was not confirmed may have begun after the offsets were collected.
             if let Response::Released(coordinators) = response
@@ -124,14 +151,14 @@ impl ArchiveService {
         let (known, state) = (known?, current_state(member).await?);
         let (catalog, mut partitions, mut flaw) = (state.catalog(), BTreeMap::new(), None);
         if held.len() < partition_count(&state, &TopicName::transactions()) {
-            flaw = Some("a transaction coordinator is unavailable, or cannot complete a transaction".to_owned());
+            flaw = Some("a transaction coordinator is unavailable, or cannot complete a transaction; see `quorate transaction list`".to_owned());
         }
         if groups.len() < partition_count(&state, &TopicName::consumer_groups()) {
             flaw = Some("a group coordinator is unavailable".to_owned());
         }
-        // The point leaves these topics out, although their first partitions accept writes.
+        // The point leaves these topics out, although their first partitions accept writes. Those of a restored cluster keep their IDs.
         let is_in_use = |topic| cuts.keys().any(|partition| partition.topic == topic);
-        if state.restores().any(|row| row.source.cluster != member.identity.cluster || is_in_use(row.topic)) {
+        if state.restores().any(|row| row.topic == row.archived_as || is_in_use(row.topic)) {
             flaw = Some("a restore is not complete".to_owned());
         }
         for topic in catalog.topics.iter().filter(|topic| topic.name != TopicName::consumer_groups()) {
@@ -140,6 +167,8 @@ impl ArchiveService {
                     |(node, cut): (_, Cut)| (node, Cut { chain_changed_at: cut.chain_changed_at, ..Cut::default() });
                 let cut = cuts
                     .remove(&partition)
+                    // Its leader may not know yet that it is archived.
+                    .filter(|(_, cut)| cut.end.index > 0 || !topic.options.is_archived())
                     .map(|found| if topic.options.is_archived() { found } else { without_entries(found) });
                 // A restored partition is marked as moved, and was never empty.
                 let is_new =

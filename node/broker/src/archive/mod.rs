@@ -1,34 +1,49 @@
 //! Backups, restores and tiering. `docs/internals/archive.md` explains the design, and `quorate_archive` defines the objects.
 //!
-//! * `rounds.rs`: the metadata leader's task, which writes points and sweeps. `cut.rs` chooses what a point contains.
-//! * `calls.rs`: its requests to all nodes, which upload through `upload.rs`.
+//! * `rounds.rs`: the metadata leader's task, which continues the newest point (`head.rs`). `cut.rs` chooses what a point
+//!   contains, and `collect.rs` has the nodes upload it (`upload.rs`). `upkeep.rs` checks, summarizes and sweeps the objects.
+//! * `calls.rs`: the requests between nodes. `access.rs` finds out whether only this node cannot use the store.
 //! * `tiering.rs`: the task that lets the entries of tiered topics leave the disks.
-//! * `source.rs`: the choice of a point. `restore.rs` builds the logs of replicas from it.
-//! * `admin.rs`: the requests of clients.
+//! * `cluster_restore.rs` and `topic_restore.rs` choose a point, which `plan.rs` checks and describes. `restore.rs` builds the
+//!   logs of replicas from it, and `offsets.rs` restores groups.
+//! * `admin.rs` and `periods.rs`: the other requests of clients.
 
+mod access;
 mod admin;
 mod calls;
+mod cluster_restore;
+mod collect;
 mod cut;
+mod head;
+mod offsets;
+mod periods;
+mod plan;
 mod restore;
 mod rounds;
-mod source;
 mod tiering;
+mod topic_restore;
+mod upkeep;
 mod upload;
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use quorate_archive::{Archive, Archives};
+use quorate_cluster_config::{ClusterId, PartitionId};
 use quorate_node_cluster::Member;
+use quorate_protocol::{ApiError, ErrorCode};
 use tokio::{
-    sync::Notify,
+    sync::{Notify, watch},
     task::JoinSet,
     time::{Instant, sleep_until},
 };
 
 use crate::{coordinators::Coordinators, transaction_service::TransactionService};
 
-pub use source::choose_for_cluster;
+pub use admin::verification;
+pub(crate) use calls::has_runs;
+pub use cluster_restore::{only_source, plan_for_cluster};
+pub use periods::{periods, periods_of_cluster};
 
 /// This node's part in backups, restores and tiering.
 #[derive(Debug)]
@@ -43,19 +58,39 @@ pub struct ArchiveService {
     paid_until: Mutex<Option<Instant>>,
     progress: Mutex<rounds::Progress>,
     round_requested: Notify,
+    /// The last round that a client waits for, so that its uploads are no longer spread.
+    hurried: watch::Sender<u64>,
+    /// The downloaded bytes of each replica that this node restores, and their total.
+    downloads: Mutex<BTreeMap<PartitionId, (u64, u64)>>,
+    /// The damaged objects that this node has recently reported to the metadata leader.
+    reported: Mutex<BTreeMap<String, Instant>>,
 }
 
 impl ArchiveService {
     pub(crate) fn new(groups: Arc<Coordinators>, transactions: Arc<TransactionService>) -> Arc<Self> {
-        let (uploading, sweeping, paid_until, progress, round_requested) = Default::default();
-        Arc::new(Self { groups, transactions, uploading, sweeping, paid_until, progress, round_requested })
+        let (uploading, sweeping, paid_until, progress, round_requested, hurried, downloads, reported) =
+            Default::default();
+        Arc::new(Self {
+            groups,
+            transactions,
+            uploading,
+            sweeping,
+            paid_until,
+            progress,
+            round_requested,
+            hurried,
+            downloads,
+            reported,
+        })
     }
 
     pub(crate) fn start(self: &Arc<Self>, tasks: &mut JoinSet<()>, member: &Arc<Member>) {
         if member.config.archive.restore_from.is_some() {
-            tasks.spawn(source::restore_cluster(member.clone()));
+            tasks.spawn(cluster_restore::restore_cluster(member.clone()));
         }
-        tasks.spawn(restore::restore_replicas(member.clone()));
+        tasks.spawn(self.clone().restore_replicas(member.clone()));
+        tasks.spawn(self.clone().restore_offsets(member.clone()));
+        tasks.spawn(self.clone().watch_access(member.clone()));
         tasks.spawn(restore::end_restores(member.clone()));
         tasks.spawn(self.clone().run_rounds(member.clone()));
         tasks.spawn(self.clone().tier(member.clone()));
@@ -82,6 +117,19 @@ fn archives(member: &Member) -> &Archives {
 fn own_archive(member: &Member) -> Result<Archive, String> {
     let unset = || format!("node {} has no archive.url; set it on all nodes, and restart them", member.identity.node);
     archives(member).own(member.identity.cluster).ok_or_else(unset)
+}
+
+/// Returns the archive of this cluster, or of one from which it descends.
+async fn archive_of(member: &Member, cluster: ClusterId) -> Result<Archive, String> {
+    if cluster == member.identity.cluster {
+        own_archive(member)
+    } else {
+        archives(member).find(cluster).await.map_err(text)
+    }
+}
+
+fn invalid(message: impl Into<String>) -> ApiError {
+    ApiError::new(ErrorCode::InvalidRequest, message.into())
 }
 
 /// The errors of this module are messages for the operator.

@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures::{StreamExt, future::try_join_all, stream};
-use quorate_archive::{Archive, Owner, Position, Snapshot, Track};
+use quorate_archive::{Chunk, Needs, Owner, Pieces, Position, Snapshot};
 use quorate_cluster_config::{Name, PartitionId, TopicName};
 use quorate_coordinator::CoordinatorState;
 use quorate_metadata::{MetadataCommand, RestoreRow, RestoreSource};
@@ -17,19 +17,34 @@ use quorate_raft::{LogRestore, ReplicaRecord};
 use quorate_record::ProducerStamp;
 use tokio::time::{Instant, sleep};
 
-use super::{
-    archives, own_archive,
-    source::{catalog, group_rows},
-    text,
-};
+use super::{ArchiveService, archive_of, archives, offsets::group_rows, text};
 use crate::{coordinators::rows::batches, locate::find_led, system_topic::MAJORITY_TIMEOUT};
 
 const INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
-/// The number of logs that are built concurrently. Each holds one chunk in memory.
-const BUILT_AT_ONCE: usize = 4;
-/// The number of pieces that are downloaded concurrently for one log. All of them together are smaller than a chunk.
-const PIECES_AT_ONCE: usize = 32;
+/// The number of logs that are built concurrently.
+const BUILT_AT_ONCE: usize = 8;
+/// Each of them downloads this many bytes of chunks concurrently, or one larger chunk. Small ones count as the minimum.
+const CHUNKS_BYTES_MAX: u64 = 8 << 20;
+const CHUNK_BYTES_MIN: u64 = 256 << 10;
+/// The bytes of pieces that are in memory at once. Their partitions share the requests for packs.
+const PIECES_BYTES_MAX: u64 = 128 << 20;
+
+/// Divides items into groups of at most `bytes_max`, or of one item.
+fn groups_of<T>(mut items: &[T], bytes_max: u64, size: impl Fn(&T) -> u64) -> Vec<&[T]> {
+    let mut groups = Vec::new();
+    while !items.is_empty() {
+        let mut bytes = 0;
+        let fits = |item: &&T| {
+            bytes += size(item);
+            bytes <= bytes_max
+        };
+        let (group, rest) = items.split_at(items.iter().take_while(fits).count().max(1));
+        groups.push(group);
+        items = rest;
+    }
+    groups
+}
 
 /// A replica to build.
 struct Job {
@@ -38,31 +53,74 @@ struct Job {
     row: Arc<RestoreRow>,
 }
 
-/// Builds and starts the replicas that the reconciler leaves to this task.
-pub(super) async fn restore_replicas(member: Arc<Member>) {
-    let mut ticks = every(INTERVAL);
-    loop {
-        ticks.tick().await;
-        let (state, mut by_source) = (member.metadata.state(), BTreeMap::<_, Vec<Job>>::new());
-        for (partition, record) in member.replicas.restoring() {
-            match state.restore_of(record.replica, partition) {
-                Some(row) => by_source.entry(row.source).or_default().push(Job { partition, record, row: row.clone() }),
-                // The partition has had a leader, from which this replica gets the rest, or it was deleted.
-                None => end(&member, partition, &record).await,
+impl ArchiveService {
+    /// Builds and starts the replicas that the reconciler leaves to this task.
+    pub(super) async fn restore_replicas(self: Arc<Self>, member: Arc<Member>) {
+        let mut ticks = every(INTERVAL);
+        loop {
+            ticks.tick().await;
+            let (state, mut by_source) = (member.metadata.state(), BTreeMap::<_, Vec<Job>>::new());
+            self.downloads.lock().retain(|partition, _| state.restores().any(|row| row.topic == partition.topic));
+            for (partition, record) in member.replicas.restoring() {
+                match state.restore_of(record.replica, partition) {
+                    Some(row) if state.backup().awaiting_offsets.contains(&row.topic) => {}
+                    Some(row) => {
+                        by_source.entry(row.source).or_default().push(Job { partition, record, row: row.clone() })
+                    }
+                    // The partition has had a leader, from which this replica gets the rest, or it was deleted.
+                    None => end(&member, partition, &record).await,
+                }
+            }
+            let mut failure = None;
+            for (source, jobs) in by_source {
+                failure = self.restore_from(&member, source, jobs).await.err().or(failure);
+            }
+            let has_failed = failure.is_some();
+            member.set_notice(
+                "restore_failed",
+                failure.map(|why| format!("it cannot restore a replica, and keeps trying: {why}")),
+            );
+            if has_failed {
+                sleep(RETRY_PAUSE).await;
             }
         }
-        let mut failure = None;
-        for (source, jobs) in by_source {
-            failure = restore_from(&member, source, jobs).await.err().or(failure);
+    }
+
+    async fn restore_from(
+        self: &Arc<Self>,
+        member: &Arc<Member>,
+        source: RestoreSource,
+        mut jobs: Vec<Job>,
+    ) -> Result<(), String> {
+        let (archive, wanted): (_, BTreeSet<_>) =
+            (archive_of(member, source.cluster).await?, jobs.iter().map(Job::archived_as).collect());
+        let (point, is_wanted) =
+            (archive.point_of(source.round).await.map_err(text)?, |partition| wanted.contains(&partition));
+        let snapshot = archive.snapshot(point, is_wanted).await.map_err(text)?;
+        let inventory = archives(member)
+            .inventory(&archive, (&snapshot.contents.tracks, &snapshot.pieces), is_wanted)
+            .await
+            .map_err(text)?;
+        let needs_of = |job: &Job| inventory.get(&job.archived_as()).filter(|needs| needs.track.end.index > 0);
+        self.downloads
+            .lock()
+            .extend(jobs.iter().map(|job| (job.partition, (0, needs_of(job).map_or(0, Needs::bytes)))));
+        jobs.sort_by_key(Job::archived_as);
+        let mut result = Ok(());
+        for jobs in groups_of(&jobs, PIECES_BYTES_MAX, |job| needs_of(job).map_or(0, Needs::tail_bytes)) {
+            let pieces = jobs.iter().filter_map(needs_of).flat_map(|needs| needs.pieces.iter().copied()).collect();
+            let (pieces, mut builds) = (archive.pieces(pieces).await.map_err(text)?, Vec::new());
+            for job in jobs {
+                builds.push(job.run((self, member), &snapshot, needs_of(job), &pieces));
+            }
+            result = stream::iter(builds)
+                .buffer_unordered(BUILT_AT_ONCE)
+                .collect::<Vec<_>>()
+                .await
+                .into_iter()
+                .fold(result, Result::and);
         }
-        let has_failed = failure.is_some();
-        member.set_notice(
-            "restore_failed",
-            failure.map(|why| format!("it cannot restore a replica, and keeps trying: {why}")),
-        );
-        if has_failed {
-            sleep(RETRY_PAUSE).await;
-        }
+        result
     }
 }
 
@@ -71,48 +129,26 @@ async fn end(member: &Member, partition: PartitionId, record: &ReplicaRecord) {
     member.replicas.end_restore(record, is_wanted).await;
 }
 
-async fn restore_from(member: &Arc<Member>, source: RestoreSource, jobs: Vec<Job>) -> Result<(), String> {
-    let archive = match source.cluster == member.identity.cluster {
-        true => own_archive(member)?,
-        false => archives(member)
-            .source(source.cluster)
-            .ok_or("archive.restore_from is not set; set it, and restart the node")?,
-    };
-    let (history, wanted): (_, BTreeSet<_>) =
-        (archive.history().await.map_err(text)?, jobs.iter().map(Job::archived_as).collect());
-    let name = history.point_of(&archive, source.round).map_err(text)?;
-    let snapshot = archive.snapshot(&history, name, |partition| wanted.contains(&partition)).await.map_err(text)?;
-    let (catalog, mut builds) = (catalog(&snapshot.contents.catalog)?, Vec::new());
-    let tiered: BTreeSet<_> =
-        catalog.topics.iter().filter(|topic| topic.options.is_tiered()).map(|topic| topic.id).collect();
-    for job in jobs {
-        let is_tiered = tiered.contains(&job.row.archived_as);
-        builds.push(job.run(member, &archive, &snapshot, is_tiered));
-    }
-    stream::iter(builds).buffer_unordered(BUILT_AT_ONCE).collect::<Vec<_>>().await.into_iter().collect()
-}
-
 impl Job {
     fn archived_as(&self) -> PartitionId {
         PartitionId { topic: self.row.archived_as, index: self.partition.index }
     }
 
     async fn run(
-        self,
-        member: &Arc<Member>,
-        archive: &Archive,
+        &self,
+        (service, member): (&Arc<ArchiveService>, &Arc<Member>),
         snapshot: &Snapshot,
-        is_tiered: bool,
+        needs: Option<&Needs>,
+        pieces: &Pieces,
     ) -> Result<(), String> {
-        let track = snapshot.contents.tracks.get(&self.archived_as()).filter(|track| track.end.index > 0);
         let members = self.row.replicas.get(self.partition.index as usize).into_iter().flatten();
         let members = members.map(|placed| (placed.replica, placed.node)).collect();
         let (environment, record) = (member.replicas.environment().clone(), self.record.clone());
-        let last_term = track.map_or(0, |track| track.end.term);
+        let last_term = needs.map_or(0, |needs| needs.track.end.term);
         let open = tokio::task::spawn_blocking(move || LogRestore::open(&environment, &record, members, last_term));
-        let mut builder = Builder { member, job: &self, log: Some(open.await.map_err(text)??) };
-        let built = match track {
-            Some(track) => builder.copy(archive, snapshot, track, is_tiered).await,
+        let mut builder = Builder { service, member, job: self, log: Some(open.await.map_err(text)??) };
+        let built = match needs {
+            Some(needs) => builder.copy(needs, pieces, snapshot.name.is_whole).await,
             None => builder.fill(snapshot).await,
         };
         if let Some(log) = builder.log {
@@ -130,7 +166,8 @@ impl Job {
 }
 
 struct Builder<'a> {
-    member: &'a Member,
+    service: &'a Arc<ArchiveService>,
+    member: &'a Arc<Member>,
     job: &'a Job,
     /// `None` while another thread has it.
     log: Option<LogRestore>,
@@ -150,41 +187,65 @@ impl Builder<'_> {
         written
     }
 
-    async fn copy(
-        &mut self,
-        archive: &Archive,
-        snapshot: &Snapshot,
-        track: &Track,
-        is_tiered: bool,
-    ) -> Result<(), String> {
-        let (partition, next_index) = (self.job.archived_as(), self.log.as_ref().map_or(0, LogRestore::next_index));
-        let chunks = archives(self.member).chunks_of(archive, partition, track).await.map_err(text)?;
-        // A tiered topic reads the earlier chunks from the archive.
-        let first =
-            chunks.iter().rposition(|chunk| is_tiered && track.has_released_all_before(chunk.name)).unwrap_or(0);
+    fn count(&self, bytes: u64) {
+        self.service.downloads.lock().entry(self.job.partition).or_default().0 += bytes;
+    }
+
+    async fn copy(&mut self, needs: &Needs, pieces: &Pieces, is_whole: bool) -> Result<(), String> {
+        let (service, member) = (self.service, self.member);
+        let report = move |error| service.report(member, &error);
+        if let Some(error) = needs.error() {
+            return Err(report(error.clone()));
+        }
+        let (track, chunks, next_index) =
+            (&needs.track, needs.downloaded(), self.log.as_ref().map_or(0, LogRestore::next_index));
+        let (origin, inherits) = (
+            Owner { cluster: self.job.row.source.cluster, partition: self.job.archived_as() },
+            chunks.len() < needs.chunks.len(),
+        );
         // An interrupted build reads its last chunk again, to continue the hash chain.
-        let (written, mut after) =
-            (chunks.partition_point(|chunk| chunk.name.index < next_index).saturating_sub(1), None);
-        for stored in &chunks[written.max(first)..] {
-            let expected = track.chain.last.filter(|last| last.name == stored.name).map(|last| last.hash);
-            let (chunk, hash) = stored.read(expected, after).await.map_err(text)?;
-            after = Some(hash);
-            let (origin, released) =
-                (Owner { cluster: archive.cluster, partition }, chunk.previous.filter(|_| first > 0));
-            let chain =
-                released.map(|released| track.chain.inherited(origin, released, chunk.start)).unwrap_or_default();
-            self.write(move |log| {
-                chunk.checkpoint.map_or(Ok(()), |state| log.begin_segment(chunk.start, state, chain))?;
-                log.append(chunk.entries)
-            })
-            .await?;
+        let (written, left) =
+            chunks.split_at(chunks.partition_point(|chunk| chunk.name.index < next_index).saturating_sub(1));
+        self.count(written.iter().map(|chunk| chunk.name.bytes).sum());
+        let mut after = None;
+        for group in groups_of(left, CHUNKS_BYTES_MAX, |chunk| chunk.name.bytes.max(CHUNK_BYTES_MIN)) {
+            let expected = |name| track.chain.last.filter(|last| last.name == name).map(|last| last.hash);
+            let read = try_join_all(group.iter().map(|stored| stored.read(expected(stored.name), None)))
+                .await
+                .map_err(report)?;
+            // Each write waits for a sync.
+            let mut segments = Vec::<Chunk>::new();
+            for (stored, (chunk, hash)) in group.iter().zip(read) {
+                stored.check_follows(&chunk, after.replace(hash)).map_err(report)?;
+                match segments.last_mut().filter(|_| chunk.checkpoint.is_none()) {
+                    Some(segment) => segment.entries.extend(chunk.entries),
+                    None => segments.push(chunk),
+                }
+            }
+            for Chunk { previous, start, checkpoint, entries } in segments {
+                let chain = previous
+                    .filter(|_| inherits)
+                    .map(|released| track.chain.inherited(origin, released, start))
+                    .unwrap_or_default();
+                self.write(move |log| {
+                    checkpoint.map_or(Ok(()), |state| log.begin_segment(start, state, chain))?;
+                    log.append(entries)
+                })
+                .await?;
+            }
+            self.count(group.iter().map(|chunk| chunk.name.bytes).sum());
         }
-        for pieces in snapshot.pieces.get(&partition).into_iter().flat_map(|pieces| pieces.chunks(PIECES_AT_ONCE)) {
-            let runs = try_join_all(pieces.iter().map(|piece| archive.piece(*piece))).await.map_err(text)?;
-            self.write(|log| log.append(runs.into_iter().flatten().collect())).await?;
-        }
-        let end = track.end;
-        self.write(move |log| log.finish(end)).await
+        let (entries, end) = (pieces.entries(&needs.pieces).await.map_err(report)?, track.end);
+        self.count(needs.tail_bytes());
+        self.write(move |log| {
+            log.append(entries)?;
+            // Older builds wrote such points.
+            if !is_whole && log.lacks_compacted() {
+                return Err("the partial point has only some of its compacted records; delete the topic, and restore a whole point".to_owned());
+            }
+            log.finish(end)
+        })
+        .await
     }
 
     /// Builds a partition that has no archived entries: a group coordinator gets the offsets of its groups.

@@ -1,39 +1,53 @@
-//! The metadata leader's task: it writes a point in each round, and deletes what has expired.
+//! The metadata leader's task: it writes a point in each round, and starts the upkeep of the archive.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
-use futures::future::join_all;
 use quorate_archive::{Archive, ArchiveError, Contents, PointName, Snapshot};
-use quorate_cluster_config::{Name, NodeId};
-use quorate_metadata::{ArchiveSchedule, Catalog};
+use quorate_metadata::{ArchiveSchedule, BackupChange, MetadataCommand};
 use quorate_node_cluster::{Member, every};
-use quorate_protocol::{ArchivePoint, ArchiveVerification, coordinator_of, encode};
-use quorate_raft::{Role, WallClock, is_due};
+use quorate_protocol::{ArchivePoint, ArchiveVerification};
+use quorate_raft::{Role, WallClock};
 use tokio::{
     task::JoinSet,
-    time::{Instant, sleep, timeout},
+    time::{Instant, timeout},
 };
 
 use super::{
-    ArchiveService, archives,
-    calls::{Request, Response},
-    cut::ClusterCut,
-    own_archive,
-    source::{catalog, check_chunks},
-    text,
-    upload::{Job, Round, UPLOAD_TIME_MAX},
+    ArchiveService,
+    access::{Enough, recorded_point},
+    archives,
+    calls::CALL_TIMEOUT,
+    collect::is_recovered,
+    head::{FULL_EVERY_POINTS, Head},
+    own_archive, text,
+    upkeep::may_sweep,
+    upload::Round,
 };
 
 /// The interval between checks whether a round is due.
 const TICK: Duration = Duration::from_millis(500);
-/// A cut is repeated this often before the round settles for a partial point. An election takes less time.
-const CUT_ATTEMPTS: u32 = 4;
-const CUT_PAUSE: Duration = Duration::from_secs(1);
-/// The time beyond [`UPLOAD_TIME_MAX`] for a node's last objects.
-const LAST_OBJECTS_TIMEOUT: Duration = Duration::from_secs(120);
 /// The number of intervals without a whole point after which the archive is behind.
 const INTERVALS_BEHIND: u32 = 6;
-const SWEEP_INTERVAL_MAX: Duration = Duration::from_secs(3_600);
+const UPKEEP_INTERVAL_MAX: Duration = Duration::from_secs(3_600);
+/// The delay of a term's first upkeep, which finds the damage again that the last leader knew.
+const FIRST_UPKEEP_AFTER: Duration = Duration::from_secs(10);
+/// The time for which an upkeep waits for a point that allows a sweep.
+const UPKEEP_DELAY_MAX: Duration = Duration::from_secs(60);
+
+/// The check that has found damage. Its next run decides whether that has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Finder {
+    Inventory,
+    Verification,
+    Round,
+    Sweep,
+    /// Damage that only earlier points have.
+    Recent,
+}
 
 /// The state of the archive in one term of the metadata leader.
 #[derive(Debug, Default)]
@@ -43,11 +57,14 @@ pub(super) struct Progress {
     /// The newest whole point, and the beginning of the last round that found it current.
     pub(super) point: Option<(ArchivePoint, Instant)>,
     first_round_at: Option<Instant>,
-    /// The number of repairs when the chunks of a point were last looked for.
-    repairs_checked: u64,
     pub(super) backlog_entries: u64,
     pub(super) error: Option<String>,
-    pub(super) damage: Option<String>,
+    pub(super) damage: BTreeMap<Finder, String>,
+    /// A point that was the newest one when the store lacked it.
+    pub(super) missing_point: Option<PointName>,
+    /// The URLs of damaged objects, which the next upkeep reads.
+    pub(super) suspects: BTreeSet<String>,
+    pub(super) is_upkeep_requested: bool,
     /// The number of partitions in the newest point that still read chunks from the source of their restore.
     pub(super) inheriting_partitions: u32,
     pub(super) verification: Option<ArchiveVerification>,
@@ -66,26 +83,14 @@ impl Progress {
         }
         self
     }
-}
 
-/// The newest point of the archive.
-#[derive(Default)]
-struct Head {
-    round: u64,
-    /// `None` if the next point must not need earlier objects.
-    snapshot: Option<Snapshot>,
-}
+    pub(super) fn set_damage(&mut self, finder: Finder, damage: Option<String>) {
+        self.damage.remove(&finder);
+        self.damage.extend(damage.map(|damage| (finder, damage)));
+    }
 
-/// Reads the newest point. If it is damaged, the entries after the last chunks are uploaded again.
-async fn load(archive: &Archive) -> Result<Head, String> {
-    let history = archive.history().await.map_err(text)?;
-    let Some(newest) = history.kept().last().copied() else { return Ok(Head::default()) };
-    match archive.snapshot(&history, newest, |_| false).await {
-        Err(error) if error.is_damage() => {
-            tracing::error!(%error, "the newest point of the archive cannot be read; the next one will not depend on it");
-            Ok(Head { round: newest.round, snapshot: None })
-        }
-        read => Ok(Head { round: newest.round, snapshot: Some(read.map_err(text)?) }),
+    pub(super) fn first_damage(&self) -> Option<String> {
+        self.damage.values().next().cloned()
     }
 }
 
@@ -106,7 +111,7 @@ impl ArchiveService {
     /// On the metadata leader, returns a missing or damaged object that it has found.
     pub(super) fn damage(&self, member: &Member) -> Option<String> {
         let term = member.metadata.state().archive().schedule.and(led_term(member))?;
-        self.progress.lock().enter(term).damage.clone()
+        self.progress.lock().enter(term).first_damage()
     }
 
     pub(super) async fn run_rounds(self: Arc<Self>, member: Arc<Member>) {
@@ -125,12 +130,13 @@ impl ArchiveService {
 
     /// Runs rounds until the term ends or the archive is disabled.
     async fn lead(self: &Arc<Self>, member: &Arc<Member>, term: u64) {
-        let (mut head, mut is_requested, mut sweep) = (None::<Head>, true, JoinSet::new());
-        let (mut last_began, mut last_whole, mut last_sweep) = (Instant::now(), Instant::now(), Instant::now());
+        let (mut head, mut is_requested, mut upkeep) = (None::<Head>, true, JoinSet::new());
+        let (mut last_began, mut last_whole, mut last_upkeep) = (Instant::now(), Instant::now(), Instant::now());
+        let (mut upkeep_after, mut rounds, mut due_since) = (FIRST_UPKEEP_AFTER, 0, None);
         while let Some(schedule) = member.metadata.state().archive().schedule.filter(|_| led_term(member) == Some(term))
         {
             if is_requested || last_began.elapsed() >= schedule.interval {
-                last_began = Instant::now();
+                (last_began, rounds) = (Instant::now(), rounds + 1);
                 let spread = if is_requested { Duration::ZERO } else { schedule.interval * 3 / 4 };
                 let result = self.round(member, term, (schedule, spread), &mut head).await;
                 let mut progress = self.progress.lock();
@@ -145,19 +151,24 @@ impl ArchiveService {
                     behind.map(|why| format!("the archive gets no whole points, so the backup is aging: {why}")),
                 );
             }
-            let newest = head.as_ref().and_then(|head| head.snapshot.as_ref());
-            if sweep.is_empty()
-                && last_sweep.elapsed() >= SWEEP_INTERVAL_MAX.min(schedule.keep / 4)
-                && let Some(newest) = newest.filter(|newest| self.may_sweep(member, newest))
+            if let Some(Ok(findings)) = upkeep.try_join_next()
+                && let Some(head) = &mut head
             {
-                last_sweep = Instant::now();
-                sweep.spawn(self.clone().sweep(
-                    member.clone(),
-                    (newest.name.round, member.metadata.state().catalog()),
-                    schedule.keep,
-                ));
+                self.act_on(member, findings, head);
             }
-            sweep.try_join_next();
+            let is_due = last_upkeep.elapsed() >= upkeep_after.min(schedule.keep / 4) || rounds >= FULL_EVERY_POINTS;
+            due_since = is_due.then(|| due_since.unwrap_or_else(Instant::now));
+            let is_overdue = due_since.is_some_and(|since| since.elapsed() >= UPKEEP_DELAY_MAX.min(schedule.keep / 4));
+            if let Some(newest) = head.as_ref().and_then(|head| head.snapshot.as_ref()).filter(|_| upkeep.is_empty())
+                && (std::mem::take(&mut self.progress.lock().is_upkeep_requested)
+                    || is_overdue
+                    || is_due && may_sweep(member, newest))
+            {
+                (last_upkeep, upkeep_after, rounds) = (Instant::now(), UPKEEP_INTERVAL_MAX, 0);
+                let interval = UPKEEP_INTERVAL_MAX.min(schedule.keep / 4).min(schedule.interval * FULL_EVERY_POINTS);
+                let turn = member.clock.now_ms().unsigned_abs() / (interval.as_millis() as u64).max(1);
+                upkeep.spawn(self.clone().upkeep(member.clone(), newest.clone(), (term, turn)));
+            }
 
             let wait = TICK.min(schedule.interval.saturating_sub(last_began.elapsed()));
             is_requested = timeout(wait, self.round_requested.notified()).await.is_ok();
@@ -178,159 +189,122 @@ impl ArchiveService {
             progress.first_round_at.get_or_insert_with(Instant::now);
             progress.round
         };
-        let (archive, repairs) = (own_archive(member)?, member.metadata.state().archive().repairs);
-        archive
-            .marker()
-            .await
-            .map_err(|error| format!("{error}; only if the archive is lost, run `quorate archive enable`"))?;
-        if let Some(newest) = head.as_ref().and_then(|head| head.snapshot.as_ref()) {
-            match archive.check_point(newest.name).await {
-                Err(error) if error.is_damage() => {
-                    (*head, self.progress.lock().damage) = (None, Some(error.to_string()))
-                }
-                checked => checked.map_err(text)?,
-            }
-        }
-        let head = match head {
-            Some(head) => head,
-            None => head.insert(load(&archive).await?),
-        };
-        if head.round >= round {
+        let archive = own_archive(member)?;
+        let head = self.find_head(member, &archive, head).await?;
+        if head.round() >= round {
             return Err("the archive has points of a later metadata leader".to_owned());
         }
-        head.snapshot.take_if(|previous| previous.contents.repairs < repairs);
-        let earlier = member.metadata.state();
-        let mut cut = self.cut(member, &earlier).await?;
-        for _ in 1..CUT_ATTEMPTS {
-            if cut.flaw.is_some() {
-                sleep(CUT_PAUSE).await;
-                cut = self.cut(member, &earlier).await?;
-            }
-        }
+        let cut = self.cut(member, head.had_flaw).await?;
+        head.had_flaw = cut.flaw.is_some();
+        head.lost.retain(|partition, _| cut.partitions.contains_key(partition));
         let time_ms = member.clock.now_ms();
+        let (renewed, is_full) = head.renewals(time_ms, schedule.keep);
+        let settings = Round { number: round, time_ms, repairs: head.repairs, spread };
+        let (contents, flaw) = self.collect(member, settings, cut, (head, &renewed)).await?;
+        self.check_unknown_chains(member, &archive, &contents, head).await?;
+
         let previous = head.snapshot.as_ref();
-        let (contents, flaw) = self
-            .collect(
-                member,
-                Round { number: round, time_ms, repairs, spread },
-                cut,
-                previous.map(|previous| &previous.contents),
-            )
-            .await?;
-        let is_current =
-            |previous: &&Snapshot| previous.contents == contents && (previous.name.is_whole || flaw.is_some());
+        let is_current = |previous: &&Snapshot| {
+            !is_full && previous.contents == contents && (previous.name.is_whole || flaw.is_some())
+        };
         let (name, hash) = match previous.filter(is_current) {
             Some(previous) => (previous.name, previous.hash),
             None => {
-                let name = PointName { round, time_ms, is_whole: flaw.is_none(), previous: head.round };
-                let keep_ms = schedule.keep.as_millis().try_into().unwrap_or(i64::MAX);
-                let written = archive.put_point(name, contents, previous, keep_ms).await.map_err(text)?;
-                head.round = round;
-                (name, head.snapshot.insert(written).hash)
+                let name = PointName { round, time_ms, is_whole: flaw.is_none(), previous: head.round() };
+                let written = archive.put_point(name, contents, previous, is_full).await.map_err(text)?;
+                (*head.name.insert(name), head.snapshot.insert(written).hash)
             }
         };
-        if let Some(newest) =
-            head.snapshot.as_ref().filter(|_| flaw.is_none() && repairs > self.progress.lock().repairs_checked)
+        head.lost.retain(|partition, _| {
+            head.snapshot.as_ref().is_none_or(|newest| !newest.contents.tracks.contains_key(partition))
+        });
+        if recorded_point(member).is_none_or(|point| point.round < name.round)
+            && member.metadata.state().tracks_backup().is_ok()
         {
-            // A repair cannot replace the chunks whose records have left the disks.
-            let damage = match check_chunks(archives(member), &archive, newest, None).await {
-                Err(error) if !error.is_damage() => return Err(text(error)),
-                checked => checked.err().map(text),
-            };
-            let mut progress = self.progress.lock();
-            (progress.repairs_checked, progress.damage) = (repairs, damage);
+            // After a failure, the next round records it.
+            drop(
+                member
+                    .execute(&MetadataCommand::Backup(BackupChange::Point(name.text())), Instant::now() + CALL_TIMEOUT)
+                    .await,
+            );
         }
         flaw.map_or(Ok(ArchivePoint { hash: hash.to_string(), time_ms: name.time_ms, round, age: Duration::ZERO }), Err)
     }
 
-    /// Has the nodes upload what a cut adds to the previous point. Also returns the reason why that is incomplete.
-    async fn collect(
+    /// Returns the head, after a check that the store is the cluster's and has it.
+    async fn find_head<'a>(
         self: &Arc<Self>,
         member: &Arc<Member>,
-        round: Round,
-        ClusterCut { catalog, partitions, groups, mut flaw }: ClusterCut,
-        previous: Option<&Contents>,
-    ) -> Result<(Contents, Option<String>), String> {
-        let mut contents = Contents {
-            repairs: round.repairs,
-            catalog: encode(&catalog).map_err(text)?.into(),
-            ..previous.cloned().unwrap_or_default()
-        };
-        contents.tracks.retain(|partition, _| partitions.contains_key(partition));
-        contents
-            .groups
-            .retain(|name, _| Name::parse_group(name).is_ok_and(|name| !groups.contains_key(&coordinator_of(&name))));
-        contents.groups.extend(groups.into_values().flatten());
-
-        let cuts = || partitions.iter().filter_map(|(partition, cut)| Some((*partition, (*cut)?)));
-        let mut jobs: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
-        for (partition, (node, cut)) in cuts() {
-            let job = Job { partition, track: contents.tracks.get(&partition).cloned(), cut };
-            if !job.is_done(round.time_ms) {
-                jobs.entry(node).or_default().push(job);
-            }
+        archive: &Archive,
+        head: &'a mut Option<Head>,
+    ) -> Result<&'a mut Head, String> {
+        if head.is_none() && !member.refresh_metadata(CALL_TIMEOUT).await {
+            return Err("the metadata group has no leader".to_owned());
         }
-        let upload =
-            |(node, jobs)| self.ask(member, node, Request::Upload(round, jobs), UPLOAD_TIME_MAX + LAST_OBJECTS_TIMEOUT);
-        let mut failure = None;
-        for response in join_all(jobs.into_iter().map(upload)).await {
-            match response {
-                Ok(Response::Uploaded(tracks, error)) => {
-                    contents.tracks.extend(tracks);
-                    failure = failure.or(error);
+        let repairs = member.metadata.state().archive().repairs;
+        if head.take_if(|head| head.repairs < repairs).is_some() {
+            let mut progress = self.progress.lock();
+            (progress.damage, progress.missing_point) = Default::default();
+        }
+        if let Err(error) = archive.marker().await {
+            // A lifecycle rule deletes the marker first, because it is the oldest object.
+            match head.as_ref().and_then(|head| head.name).or(recorded_point(member)) {
+                Some(newest) if error.is_damage() && archive.check_point(newest).await.is_ok() => {
+                    archive.create(rand::random()).await.map_err(text)?;
                 }
-                other => failure = failure.or(other.err()),
+                _ => return Err(format!("{error}; only if the archive is lost, run `quorate archive enable`")),
             }
         }
-        let mut backlog = 0;
-        for (partition, (_, cut)) in cuts() {
-            let end = contents.tracks.get(&partition).map(|track| track.end).unwrap_or_default();
-            if end != cut.end {
-                backlog += cut.end.index.saturating_sub(end.index);
-                let slow = || "the upload has not caught up; if that lasts, raise archive.bytes_per_second".to_owned();
-                flaw = flaw.or_else(|| failure.take()).or_else(|| Some(slow()));
+        let head = match head {
+            Some(head) => head,
+            None => head.insert(Head::load(archive, recorded_point(member), repairs).await.map_err(text)?),
+        };
+        let Some(newest) = head.name else { return Ok(head) };
+        match archive.check_point(newest).await {
+            Err(error) if error.is_damage() => {
+                self.check_access(member, false, Enough::Half).await?;
+                let mut progress = self.progress.lock();
+                progress.set_damage(Finder::Round, Some(format!("{error}, so the store may be an old copy")));
+                (head.snapshot, progress.missing_point) = (None, Some(newest));
             }
+            checked => checked.map_err(text)?,
         }
-        let mut progress = self.progress.lock();
-        progress.backlog_entries = backlog;
-        progress.inheriting_partitions =
-            contents.tracks.values().filter(|track| !track.chain.origins.is_empty()).count() as u32;
-        Ok((contents, flaw))
+        Ok(head)
     }
 
-    /// Returns false while a restored topic may need objects that no kept point names.
-    fn may_sweep(&self, member: &Member, newest: &Snapshot) -> bool {
-        let origins = || newest.contents.tracks.values().flat_map(|track| &track.chain.origins);
-        let is_current =
-            |known: Catalog| known.restoring.is_empty() && known.knows_all_of(&member.metadata.state().catalog());
-        newest.name.is_whole
-            && origins().all(|origin| origin.cluster != member.identity.cluster)
-            && catalog(&newest.contents.catalog).is_ok_and(is_current)
-    }
-
-    async fn sweep(self: Arc<Self>, member: Arc<Member>, (last_round, before): (u64, Catalog), keep: Duration) {
-        let (Ok(archive), Some(time), Ok(_turn)) =
-            (own_archive(&member), member.clock.agreed(), self.sweeping.try_lock())
-        else {
-            return;
+    /// Looks for the chunks of the chains that do not continue the previous point. Fails if some must be uploaded again.
+    async fn check_unknown_chains(
+        &self,
+        member: &Member,
+        archive: &Archive,
+        contents: &Contents,
+        head: &mut Head,
+    ) -> Result<(), String> {
+        let is_unknown = |partition| {
+            let earlier = head.snapshot.as_ref().and_then(|previous| previous.contents.tracks.get(&partition));
+            earlier.zip(contents.tracks.get(&partition)).is_none_or(|(earlier, track)| is_recovered(earlier, track))
         };
-        let swept = async {
-            let Some(horizon) = archive.advance_horizon(last_round, |time_ms| is_due(time_ms, keep, time)).await?
-            else {
-                return Ok(0);
-            };
-            // A restore may have chosen an earlier point meanwhile. One that begins later sees the new horizon.
-            if !member.refresh_metadata(TICK).await || !before.knows_all_of(&member.metadata.state().catalog()) {
-                return Ok(0);
-            }
-            let catalog = catalog(&horizon.contents.catalog).map_err(ArchiveError::NotFound)?;
-            archive.sweep(&horizon, |topic| catalog.has_deleted(topic)).await
-        };
-        match swept.await {
-            Ok(0) => {}
-            Ok(deleted) => tracing::info!(deleted, "deleted expired objects of the archive"),
-            Err(error) if error.is_damage() => self.progress.lock().damage = Some(error.to_string()),
-            Err(error) => tracing::warn!(%error, "cannot delete the expired objects of the archive"),
+        let inventory = archives(member)
+            .inventory(archive, (&contents.tracks, &BTreeMap::new()), is_unknown)
+            .await
+            .map_err(text)?;
+        // The source of a restore must not stop the backup.
+        let mut own = inventory.values().filter(|needs| needs.track.chain.origins.is_empty());
+        if let Some(error) =
+            own.find_map(|needs| needs.error().filter(|error| matches!(error, ArchiveError::Store(..))))
+        {
+            return Err(text(error));
         }
+        let before = head.lost.clone();
+        if let Some(damage) = head.note_losses(&inventory, &member.metadata.state()) {
+            self.progress.lock().set_damage(Finder::Inventory, Some(damage));
+        }
+        if head.lost == before {
+            return Ok(());
+        }
+        if before.is_empty() {
+            self.round_requested.notify_one();
+        }
+        Err("chunks are missing, and are being uploaded again".to_owned())
     }
 }

@@ -10,7 +10,10 @@ use quorate_node_cluster::{Member, every};
 use quorate_raft::{PartitionReplica, Retention};
 use tokio::time::Instant;
 
-use super::{ArchiveService, archives, own_archive, text, upload::change_chain};
+use super::{
+    ArchiveService, archives, own_archive, text,
+    upload::{change_chain, restart_chain},
+};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The number of partitions that are handled concurrently. Each holds one chunk in memory.
@@ -124,11 +127,18 @@ async fn release(member: &Member, replica: &PartitionReplica, owner: Owner, keep
     if replica.has_runs() {
         return Err("it has records from a time when it was compacted; they must expire or be trimmed first".to_owned());
     }
-    let advice = |error: ArchiveError| match error.is_damage() {
-        true => format!("{error}; run `quorate archive repair`"),
-        false => text(error),
+    let (branch, unreleased) = (chain.branch, archives(member).unreleased(owner, &chain, log_start_offset).await);
+    let repair = |error: ArchiveError| async move {
+        if !error.is_damage() {
+            return Err(text(error));
+        }
+        restart_chain(replica, branch).await?;
+        Err(format!("{error}; its records are being uploaded again"))
     };
-    let chunks = archives(member).unreleased(owner, &chain, log_start_offset).await.map_err(advice)?;
+    let chunks = match unreleased {
+        Ok(chunks) => chunks,
+        Err(error) => return repair(error).await,
+    };
     let ends = chunks.iter().skip(1).map(|next| next.name.offset).chain([chain.end.offset]);
     let (began, mut checked, mut result) = (Instant::now(), None::<(ChunkRef, _)>, Ok(true));
     for (chunk, _) in chunks.iter().zip(ends).take_while(|(_, end)| *end <= keep_from) {
@@ -139,7 +149,7 @@ async fn release(member: &Member, replica: &PartitionReplica, owner: Owner, keep
         match chunk.read(None, checked.map(|(previous, _)| previous.hash)).await {
             Ok((read, hash)) => checked = Some((ChunkRef { name: chunk.name, hash }, read.start.after(&read.entries))),
             Err(error) => {
-                result = Err(advice(error));
+                result = Err(error);
                 break;
             }
         }
@@ -147,5 +157,8 @@ async fn release(member: &Member, replica: &PartitionReplica, owner: Owner, keep
     if let Some((chunk, end)) = checked {
         change_chain(replica, Change::Release { branch: chain.branch, chunk, end }).await?;
     }
-    result
+    match result {
+        Ok(is_done) => Ok(is_done),
+        Err(error) => repair(error).await,
+    }
 }

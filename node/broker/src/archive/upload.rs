@@ -4,8 +4,11 @@
 //! a point names it.
 
 use std::{
-    collections::VecDeque,
-    sync::atomic::{AtomicU64, Ordering::Relaxed},
+    collections::{BTreeMap, VecDeque},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -18,19 +21,21 @@ use quorate_node_cluster::Member;
 use quorate_raft::{Cut, PartitionReplica};
 use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, timeout_at};
 
-use super::{ArchiveService, calls::Response, own_archive, text};
+use super::{ArchiveService, access::Enough, calls::Response, own_archive, text};
 use crate::{locate::find, system_topic::MAJORITY_TIMEOUT};
 
 /// The time after which a node leaves further entries to the next round.
 pub(super) const UPLOAD_TIME_MAX: Duration = Duration::from_secs(30);
+/// The timeout of a node's whole upload, including its last objects.
+pub(super) const UPLOAD_TIMEOUT: Duration = Duration::from_secs(150);
 /// The number of partitions that upload concurrently. Each holds a chunk in memory twice.
 const UPLOADED_AT_ONCE: usize = 4;
 /// Uploads are not spread to a lower rate, because they would only delay the point.
 const SPREAD_BYTES_PER_SECOND_MIN: f64 = 8e6;
-/// Pieces are replaced by a chunk when they are this many or this old, so that their packs can be deleted.
-const PIECES_MAX: u32 = 8_192;
+/// Pieces are replaced by a chunk when they are this many or this old, so that they are no longer uploaded again.
+pub(super) const PIECES_MAX: u32 = 8_192;
 const PIECE_AGE_MAX_MS: i64 = 86_400_000;
 
 /// A round.
@@ -87,6 +92,26 @@ pub(super) async fn change_chain(replica: &PartitionReplica, change: Change) -> 
     }
 }
 
+/// Restarts a chain that has lost a chunk, unless it has already left that branch. The next round uploads its entries again.
+pub(super) async fn restart_chain(replica: &PartitionReplica, branch: u64) -> Result<(), String> {
+    let (start, chain) = (replica.log_start(), replica.chain().0);
+    if chain.branch == branch {
+        change_chain(
+            replica,
+            Change::Restart { after: chain.serial, serial: chain.next_serial(replica.term()), start },
+        )
+        .await?;
+    }
+    Ok(())
+}
+
+pub(super) async fn restart_chains(member: &Member, branches: Vec<(PartitionId, u64)>) -> Result<(), String> {
+    let restart = |(partition, branch)| async move {
+        restart_chain(&*find(member, partition).map_err(|error| error.message)?, branch).await
+    };
+    join_all(branches.into_iter().map(restart)).await.into_iter().collect()
+}
+
 /// Spreads the steps of an upload evenly. A burst would take the disk and the CPUs from appends.
 struct Spread {
     began: Instant,
@@ -112,8 +137,9 @@ impl Spread {
 #[derive(Default)]
 struct Unpacked {
     /// The tracks with these entries, but without their pieces.
-    tracks: Vec<(PartitionId, Track)>,
-    runs: Vec<Vec<Frame>>,
+    tracks: BTreeMap<PartitionId, Track>,
+    /// Sorted, so that a restore reads neighboring partitions with one request.
+    runs: BTreeMap<PartitionId, Vec<Frame>>,
     bytes: u64,
 }
 
@@ -131,12 +157,19 @@ struct Uploader<'a> {
 }
 
 impl ArchiveService {
-    pub(super) async fn upload(&self, member: &Member, round: Round, mut jobs: Vec<Job>) -> Result<Response, String> {
+    pub(super) async fn upload(
+        self: &Arc<Self>,
+        member: &Arc<Member>,
+        round: Round,
+        mut jobs: Vec<Job>,
+    ) -> Result<Response, String> {
         let budget = member.replicas.environment().engine.background().clone();
         let (archive, node) = (own_archive(member)?.paced(budget), member.identity.node);
         let _turn =
             self.uploading.try_lock().map_err(|_| format!("node {node} is still busy with an earlier round"))?;
         archive.marker().await.map_err(|error| format!("node {node}: {error}"))?;
+        self.check_access(member, false, Enough::One).await.map_err(|why| format!("node {node}: {why}"))?;
+        jobs.iter().flat_map(|job| find(member, job.partition)).for_each(|replica| replica.hold_purges(UPLOAD_TIMEOUT));
         // Partitions take turns, so that a large backlog starves none.
         jobs.shuffle(&mut rand::rng());
         let bytes = jobs.iter().map(|job| job.estimate_bytes(member)).sum();
@@ -146,6 +179,10 @@ impl ArchiveService {
         let until = Instant::now() + UPLOAD_TIME_MAX;
         let errors = join_all((0..UPLOADED_AT_ONCE).map(|_| uploader.work(until))).await;
         let error = errors.into_iter().flatten().next().or(uploader.pack().await.err());
+        for replica in uploader.jobs.lock().iter().flat_map(|job| find(member, job.partition)) {
+            replica.hold_purges(Duration::ZERO);
+            replica.hold_passes(UPLOAD_TIMEOUT);
+        }
         Ok(Response::Uploaded(uploader.tracks.into_inner(), error.map(|why| format!("node {node}: {why}"))))
     }
 }
@@ -153,19 +190,31 @@ impl ArchiveService {
 impl Uploader<'_> {
     /// Returns the first error.
     async fn work(&self, until: Instant) -> Option<String> {
-        let (mut error, next) = (None, || self.jobs.lock().pop_front().filter(|_| Instant::now() < until));
+        let (mut error, next) = (None, || (Instant::now() < until).then(|| self.jobs.lock().pop_front()).flatten());
         while let Some(job) = next() {
             let bytes = job.estimate_bytes(self.member).min(self.member.config.archive.chunk_bytes);
             let due = self.spread.take(bytes);
             // Each timer takes a millisecond, and there may be thousands of small steps.
             if bytes > 0 && due > Instant::now() {
-                sleep_until(due).await;
+                drop(
+                    timeout_at(due, self.service.hurried.subscribe().wait_for(|round| *round >= self.round.number))
+                        .await,
+                );
             }
-            let Job { partition, track, cut } = job;
-            match self.step(partition, track, cut).await {
-                Ok(Some(track)) => self.jobs.lock().push_back(Job { partition, track: Some(track), cut }),
-                Ok(None) => {}
-                Err(why) => error = error.or(Some(format!("partition {partition}: {why}"))),
+            let Ok(replica) = find(self.member, job.partition) else {
+                error = error.or(Some(format!("partition {} has left the node", job.partition)));
+                continue;
+            };
+            let start = replica.log_start();
+            match self.step(&replica, job.clone()).await {
+                Ok(Some(track)) => self.jobs.lock().push_back(Job { track: Some(track), ..job }),
+                // Entries that the cut does not need may be purged at any time.
+                Err(_) if replica.log_start() != start => self.jobs.lock().push_back(job),
+                ended => {
+                    replica.hold_purges(Duration::ZERO);
+                    replica.hold_passes(Duration::ZERO);
+                    error = error.or(ended.err().map(|why| format!("partition {}: {why}", job.partition)));
+                }
             }
         }
         error
@@ -194,9 +243,12 @@ impl Uploader<'_> {
     }
 
     /// Uploads one chunk, or adds the remaining entries to a pack. Returns the track if entries may be left.
-    async fn step(&self, partition: PartitionId, earlier: Option<Track>, cut: Cut) -> Result<Option<Track>, String> {
-        let replica = find(self.member, partition).map_err(|error| error.message)?;
-        let chain = self.current_chain(&replica, cut.end.index > 0).await?;
+    async fn step(
+        &self,
+        replica: &PartitionReplica,
+        Job { partition, track: earlier, cut }: Job,
+    ) -> Result<Option<Track>, String> {
+        let chain = self.current_chain(replica, cut.end.index > 0).await?;
         if cut.end.index == 0 {
             self.tracks.lock().push((partition, Track { chain, ..Track::default() }));
             return Ok(None);
@@ -222,7 +274,7 @@ impl Uploader<'_> {
         let entries = replica.export(end, boundary.unwrap_or(cut.end.index), space as usize).await.map_err(text)?;
         let (bytes, needs_state) = (size(&entries), track.chain.last.is_none() && track.chain.end.index > 0);
         if boundary.is_some() || bytes >= space || needs_state || is_tail_due(&track, self.round.time_ms) {
-            let chain = self.put_chunk(&replica, partition, &track, entries).await?;
+            let chain = self.put_chunk(replica, partition, &track, entries).await?;
             let track = Track { end: chain.end, chain, tail: None, start_max };
             self.tracks.lock().push((partition, track.clone()));
             return Ok(Some(track));
@@ -234,8 +286,8 @@ impl Uploader<'_> {
         }
         let is_full = {
             let mut unpacked = self.unpacked.lock();
-            unpacked.tracks.push((partition, track));
-            unpacked.runs.push(entries);
+            unpacked.tracks.insert(partition, track);
+            unpacked.runs.insert(partition, entries);
             unpacked.bytes += bytes;
             unpacked.bytes >= chunk_bytes
         };
@@ -271,8 +323,11 @@ impl Uploader<'_> {
         }
         self.service.pace(self.member, bytes).await;
         let (Round { number, time_ms, .. }, node) = (self.round, self.member.identity.node);
-        let pieces =
-            self.archive.put_pack((number, node, self.packs.fetch_add(1, Relaxed)), runs).await.map_err(text)?;
+        let pieces = self
+            .archive
+            .put_pack((number, node, self.packs.fetch_add(1, Relaxed)), runs.into_values().collect())
+            .await
+            .map_err(text)?;
         for ((partition, mut track), last) in tracks.into_iter().zip(pieces) {
             let first = Tail { first_round: number, first_time_ms: time_ms, count: 0, bytes: 0, last };
             let tail = track.tail.unwrap_or(first);

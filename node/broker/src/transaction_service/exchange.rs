@@ -88,11 +88,13 @@ impl TransactionService {
 
     /// Sends the markers of a transaction, with one request to each node, until all are committed. Returns its number.
     pub(super) async fn deliver(self: Arc<Self>, member: Arc<Member>, decided: Decided) -> u64 {
-        let _delivery = self.gate.enter().await;
-
+        let mut delivery = self.gate.delivery(decided.number);
         let Decided { number, producer, commit, mut participants } = decided;
         let marker = Marker { number, producer_id: producer.id, epoch: producer.epoch, commit };
         for pause in pauses() {
+            let is_archived =
+                |participant: &PartitionId| member.metadata.state().topic_options(participant.topic).is_archived();
+            delivery.proceed(participants.iter().any(is_archived)).await;
             let mut by_leader: BTreeMap<Option<NodeId>, Vec<PartitionId>> = BTreeMap::new();
             let state = member.metadata.state();
             for participant in participants.drain(..).filter(|participant| !state.was_deleted(participant.topic)) {

@@ -2,6 +2,7 @@
 //! partitions meanwhile. Decisions continue; only their responses wait.
 
 use std::{
+    collections::BTreeSet,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering::SeqCst},
@@ -35,6 +36,34 @@ pub(super) struct Gate {
     /// Counts the times that a coordinator has read its rows. It may then find a transaction with only some of its markers.
     loads: AtomicU64,
     hold: Mutex<Option<Hold>>,
+    /// The transactions that lack markers only in topics that are not archived. No point can tear them.
+    exempt: Mutex<BTreeSet<u64>>,
+}
+
+/// A delivery in progress. Holds wait for it, unless it is exempt.
+pub(super) struct Delivery<'a> {
+    gate: &'a Gate,
+    number: u64,
+    guard: Option<RwLockReadGuard<'a, ()>>,
+}
+
+impl Delivery<'_> {
+    /// Waits until the remaining markers may be sent.
+    pub(super) async fn proceed(&mut self, any_is_archived: bool) {
+        if !any_is_archived {
+            self.gate.exempt.lock().insert(self.number);
+            self.guard = None;
+        } else if self.guard.is_none() {
+            self.gate.exempt.lock().remove(&self.number);
+            self.guard = Some(self.gate.lock.read().await);
+        }
+    }
+}
+
+impl Drop for Delivery<'_> {
+    fn drop(&mut self) {
+        self.gate.exempt.lock().remove(&self.number);
+    }
 }
 
 #[derive(Debug)]
@@ -46,8 +75,8 @@ struct Hold {
 }
 
 impl Gate {
-    pub(super) async fn enter(&self) -> RwLockReadGuard<'_, ()> {
-        self.lock.read().await
+    pub(super) fn delivery(&self, number: u64) -> Delivery<'_> {
+        Delivery { gate: self, number, guard: None }
     }
 
     pub(super) fn note_load(&self) {
@@ -79,7 +108,7 @@ impl TransactionService {
             while !left.is_empty() {
                 sleep(POLL_INTERVAL).await;
                 let now = decided(index).await.ok()?;
-                left.retain(|number| now.contains(number));
+                left.retain(|number| now.contains(number) && !self.gate.exempt.lock().contains(number));
             }
             Some(())
         };

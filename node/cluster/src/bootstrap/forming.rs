@@ -177,22 +177,25 @@ pub fn read_secrets(cluster: &Cluster) -> Result<(), FormError> {
     Ok(cluster.secrets.read(cluster.config(), cluster.identity())?)
 }
 
-/// Forms or joins a cluster, and returns once this node has an identity.
-pub async fn form(cluster: &Arc<Cluster>) -> Result<(), FormError> {
+/// Forms or joins a cluster, and returns once this node has an identity. A seed that finds no cluster to join runs `check` first.
+pub async fn form<E: From<FormError>>(
+    cluster: &Arc<Cluster>,
+    check: impl Future<Output = Result<(), E>>,
+) -> Result<(), E> {
     let config = cluster.config();
     if cluster.identity().is_some() {
         return Ok(());
     }
     if config.standby {
-        return joining::wait_for_invitation(cluster).await;
+        return Ok(joining::wait_for_invitation(cluster).await?);
     }
     if !config.join.is_empty() {
-        return joining::join(cluster, &config.join).await;
+        return Ok(joining::join(cluster, &config.join).await?);
     }
     let others = others(cluster);
     if cluster.secrets.joining().is_some() {
         // An invitation means that the seeds have already formed their cluster.
-        return joining::join(cluster, &others).await;
+        return Ok(joining::join(cluster, &others).await?);
     }
     let address = config.peer_advertised();
     let mut seeds = config.forming_seeds().to_vec();
@@ -200,9 +203,9 @@ pub async fn form(cluster: &Arc<Cluster>) -> Result<(), FormError> {
     if !seeds.contains(address) {
         // This lets all nodes share one configuration, including nodes that are added later.
         tracing::info!(%address, "this node is not a seed, so it is joining the seeds' cluster; if it should be a seed, correct --seeds or --peer-advertise");
-        return joining::join(cluster, &others).await;
+        return Ok(joining::join(cluster, &others).await?);
     }
-    let (mut round, mut rejections) = (0, Rejections::default());
+    let (mut round, mut rejections, mut check) = (0, Rejections::default(), Some(check));
     while cluster.identity().is_none() {
         let accepted = cluster.accepted.notified();
         let asked = others.iter().map(|seed| async move { (seed.clone(), ask_seed(cluster, seed).await) });
@@ -213,9 +216,13 @@ pub async fn form(cluster: &Arc<Cluster>) -> Result<(), FormError> {
         let away =
             responses.iter().find(|(_, response)| matches!(response, SeedResponse::TurnedAway)).map(|(seed, _)| seed);
         if let Some(node) = rejections.record(away, Instant::now()) {
-            return Err(FormError::JoinRefused { node, reason: INVITATION_NEEDED.to_owned() });
+            return Err(FormError::JoinRefused { node, reason: INVITATION_NEEDED.to_owned() }.into());
         }
-        match seed_responses::next(config, &seeds, &responses) {
+        let next = seed_responses::next(config, &seeds, &responses);
+        if let Some(check) = check.take_if(|_| matches!(next, Next::Propose | Next::Wait(_))) {
+            check.await?;
+        }
+        match next {
             Next::Propose => {
                 let formation = Formation::new(private_only::new_cluster_id(config), &seeds);
                 let own = (address, cluster.keyring().own());
@@ -228,9 +235,9 @@ pub async fn form(cluster: &Arc<Cluster>) -> Result<(), FormError> {
             // A node that lost its data also lost its votes, so it must not come back under its old id.
             Next::Join(seed, theirs) => {
                 tracing::warn!(cluster = %theirs, %seed, "the data directory is empty, but the cluster exists: this node is joining it under a new ID; if its disk is only not mounted, stop it and mount the disk; only if its data is permanently lost, remove its old ID with `quorate node remove N --dead`");
-                return joining::join(cluster, &[seed]).await;
+                return Ok(joining::join(cluster, &[seed]).await?);
             }
-            Next::Fail(error) => return Err(error),
+            Next::Fail(error) => return Err(error.into()),
             Next::Wait(Some(why)) if round % REPORT_EVERY == 0 => {
                 let silent =
                     responses.iter().filter(|(_, response)| matches!(response, SeedResponse::Silent(_))).count();

@@ -51,7 +51,7 @@ pub(super) struct Decision {
 /// Returns the reason why the replicas on a node fall behind, if they do.
 fn cause(outlook: &Outlook<'_>, node: NodeId) -> Option<RebuildCause> {
     match outlook.fitness(node) {
-        Fitness::Fit | Fitness::Recovering | Fitness::Slow => None,
+        Fitness::Fit | Fitness::Recovering | Fitness::NoArchive | Fitness::Slow => None,
         Fitness::Partitioned => Some(RebuildCause::Partitioned),
         Fitness::Full => Some(RebuildCause::Full),
         // A stalled node does not withdraw if the other disks are hardly better.
@@ -169,7 +169,7 @@ fn plan(
 ) -> Result<Vec<Change>, &'static str> {
     let state = outlook.state;
     let is_target = |node: &NodeId| {
-        !outlook.fitness(*node).is_unfit()
+        outlook.fitness(*node) <= Fitness::NoArchive
             && !avoided.contains(node)
             && state.node(*node).is_some_and(|row| !row.drained)
     };

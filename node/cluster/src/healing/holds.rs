@@ -81,7 +81,7 @@ pub(super) fn widespread(state: &MetadataState, fitness: impl Iterator<Item = (N
     let can_be_rebuilt =
         |placed: &Placed, node| placed.pinned.is_none() && placed.nodes.len() > 2 && placed.nodes.contains(node);
     let mut nodes: Vec<(NodeId, Fitness)> = fitness.collect();
-    let unfit = |nodes: &[(NodeId, Fitness)]| nodes.iter().filter(|(_, fitness)| fitness.is_unfit()).count();
+    let unfit = |nodes: &[(NodeId, Fitness)]| nodes.iter().filter(|(_, fitness)| *fitness > Fitness::NoArchive).count();
     if unfit(&nodes) < 2 {
         return None;
     }

@@ -107,6 +107,7 @@ fn evidence(member: &Member, sample: &Sample, own: &Vitals, others: &BTreeMap<No
         (Fitness::Full, is_full.then(|| "its disk is full".to_owned())),
         (Fitness::Partitioned, cut),
         (Fitness::Slow, slow.map(str::to_owned)),
+        (Fitness::NoArchive, member.healing.archive_error.lock().clone()),
     ];
     signs.into_iter().filter_map(|(fitness, cause)| Some((fitness, cause?))).collect()
 }
@@ -144,10 +145,11 @@ fn report(member: &Member, before: &Vitals, now: &Vitals) {
         Fitness::Stalled => ("disk_stalled", "check the disk and the kernel log"),
         Fitness::Partitioned => ("partitioned", "check the network and the firewalls between them"),
         Fitness::Slow => ("slow", "check its CPU, memory, disk and network"),
+        Fitness::NoArchive => ("archive_unreachable", "check its archive.url, its credentials and its mounts"),
         _ => return member.task_conditions.set("fitness", None),
     };
     let condition = member.unhealthy(kind, format!("{cause}; other nodes lead in its place where they can; {advice}"));
-    member.task_conditions.set("fitness", Some(Condition { unhealthy: now.fitness != Fitness::Slow, ..condition }));
+    member.task_conditions.set("fitness", Some(Condition { unhealthy: now.fitness > Fitness::Slow, ..condition }));
 }
 
 /// Runs one probe at a time.

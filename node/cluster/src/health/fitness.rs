@@ -79,6 +79,8 @@ pub struct Healing {
     round_trips: Mutex<BTreeMap<NodeId, Window>>,
     /// The error of the last probe of the storage.
     pub(crate) probe_error: Mutex<Option<String>>,
+    /// The reason why this node cannot use the archive, if most others can.
+    pub archive_error: Mutex<Option<String>>,
     /// The decisions of the metadata leader.
     pub(crate) rebuilds: Mutex<Option<(Instant, Vec<Action>)>>,
     /// The rejected requests to rejoin, by node.

@@ -71,7 +71,7 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
         }
         let Some(us) = state.node(member.identity.node) else { continue };
         // A node whose storage does not work cannot wait for transfers: see `healing/monitor.rs`.
-        let is_unfit = (Fitness::Slow..=Fitness::Full).contains(&member.healing.fitness());
+        let is_unfit = (Fitness::NoArchive..=Fitness::Full).contains(&member.healing.fitness());
         #[cfg(feature = "planted-bugs")]
         if is_unfit && quorate_planted_bugs::PlantedBug::UnfitLeaderStays.is_planted() {
             continue;

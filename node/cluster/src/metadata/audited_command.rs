@@ -4,8 +4,8 @@ use quorate_cluster_config::{
     Grant, Name, NodeId, QuotaKind, QuotaOf, TopicConfig, TopicOptionChanges, topic_options::TOPIC_OPTIONS,
 };
 use quorate_metadata::{
-    AuditOutcome, AuditRecord, ChangeUsers, HealingChange, Identity, Leaving, MetadataCommand, MetadataState,
-    PeerSecurity, RecordedCommand, Targets, TopicAlteration, UserChange,
+    AuditOutcome, AuditRecord, BackupChange, ChangeUsers, HealingChange, Identity, Leaving, MetadataCommand,
+    MetadataState, PeerSecurity, RecordedCommand, Targets, TopicAlteration, UserChange,
 };
 use quorate_raft::WallClock;
 
@@ -82,7 +82,8 @@ fn described(state: &MetadataState, command: &MetadataCommand) -> Option<Descrip
         MetadataCommand::RestoreCluster { source, .. } => {
             Some(("cluster.restore", "cluster".to_owned(), format!("cluster={} round={:x}", source.cluster, source.round)))
         }
-        MetadataCommand::RestoreTopic { source, topic, .. } => {
+        MetadataCommand::RestoreTopic { source, topic, .. }
+        | MetadataCommand::Backup(BackupChange::RestoreTopic { source, topic, .. }) => {
             Some(("topic.restore", format!("topic:{}", topic.name), format!("topic_id={} round={:x}", topic.id, source.round)))
         }
         MetadataCommand::Heal(change) => Some(of_healing(change)),
@@ -125,6 +126,7 @@ fn described(state: &MetadataState, command: &MetadataCommand) -> Option<Descrip
         | MetadataCommand::ForgetTombstones { .. }
         | MetadataCommand::RaiseLevel { .. }
         | MetadataCommand::EndRestores { .. }
+        | MetadataCommand::Backup(_)
         // Audited without a client: it is issued on a stopped node.
         | MetadataCommand::RecoverMetadata(_)
         | MetadataCommand::As { .. }

@@ -17,6 +17,8 @@ pub enum Fitness {
     Fit,
     /// It was unfit recently, so balancing gives it no leadership yet.
     Recovering,
+    /// It cannot use the archive, although most other nodes can.
+    NoArchive,
     /// It responds or syncs far more slowly than the other nodes.
     Slow,
     /// It cannot reach a node that others can reach.
@@ -38,6 +40,7 @@ impl Fitness {
         match self {
             Self::Fit => "fit",
             Self::Recovering => "recovering",
+            Self::NoArchive => "no_archive",
             Self::Slow => "slow",
             Self::Partitioned => "partitioned",
             Self::Full => "full",

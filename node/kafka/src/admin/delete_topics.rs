@@ -6,7 +6,7 @@ use quorate_kafka_protocol::{
     ApiKey,
     messages::{DeleteTopicsRequest, DeleteTopicsRequestTopic, DeleteTopicsResponse, DeleteTopicsResponseTopic},
 };
-use quorate_node_broker::admin;
+use quorate_node_broker::{admin, archive::ArchiveService};
 use quorate_node_cluster::Member;
 use quorate_protocol::DeleteTopicRequest;
 use tokio::time::Instant;
@@ -16,14 +16,20 @@ use crate::{
     wire::{error::KafkaError, request_limits::deadline},
 };
 
-pub(crate) async fn handle(member: &Arc<Member>, names: &Names, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
+pub(crate) async fn handle(
+    archive: &Arc<ArchiveService>,
+    member: &Arc<Member>,
+    names: &Names,
+    request: DeleteTopicsRequest,
+) -> DeleteTopicsResponse {
     let deadline = deadline(request.timeout_ms);
     let named = |name| DeleteTopicsRequestTopic { name: Some(name), ..DeleteTopicsRequestTopic::default() };
     // Older versions have only a list of names.
     let requested = request.topics.into_iter().chain(request.topic_names.into_iter().map(named));
-    let mut responses = Vec::new();
+    // One point covers all topics.
+    let (mut responses, mut archive) = (Vec::new(), Some(archive));
     for topic in requested {
-        let deleted = delete(member, names, &topic, deadline).await;
+        let deleted = delete(&mut archive, member, names, &topic, deadline).await;
         responses.push(match deleted {
             Ok((name, topic_id)) => {
                 DeleteTopicsResponseTopic { name: Some(name), topic_id, ..DeleteTopicsResponseTopic::default() }
@@ -41,6 +47,7 @@ pub(crate) async fn handle(member: &Arc<Member>, names: &Names, request: DeleteT
 
 /// Deletes a topic and returns its client-visible name and its UUID.
 async fn delete(
+    archive: &mut Option<&Arc<ArchiveService>>,
     member: &Arc<Member>,
     names: &Names,
     requested: &DeleteTopicsRequestTopic,
@@ -52,6 +59,11 @@ async fn delete(
     let request = DeleteTopicRequest { id: topic.id, name: topic.name.clone() };
     let uuid = names.uuid(&state, topic.id);
     let name = requested.name.clone().or_else(|| names.visible_name(&topic.name)).unwrap_or_default();
+    if let Some(service) = archive
+        && Box::pin(service.back_up_before_deletion(member, topic.id, deadline)).await
+    {
+        *archive = None;
+    }
     let deleted = admin::delete_topic(member, names.access(), request, deadline).await;
     deleted.map_err(|error| KafkaError::of_deletion(error, &member.metadata.state(), topic.id))?;
     Ok((name, uuid))

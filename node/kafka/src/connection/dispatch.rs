@@ -40,7 +40,12 @@ pub(super) async fn handle(session: Arc<Session>, frame: Frame) -> EncodedRespon
         ApiKey::ListOffsets => list_offsets::respond(session, member, frame).await,
         ApiKey::OffsetForLeaderEpoch => offset_for_leader_epoch::respond(session, member, frame).await,
         ApiKey::CreateTopics => respond(session, frame, |request| create_topics::handle(member, names, request)).await,
-        ApiKey::DeleteTopics => respond(session, frame, |request| delete_topics::handle(member, names, request)).await,
+        ApiKey::DeleteTopics => {
+            respond(session, frame, |request| {
+                delete_topics::handle(&session.client.broker.archive, member, names, request)
+            })
+            .await
+        }
         ApiKey::DeleteRecords => delete_records::respond(session, member, frame).await,
         ApiKey::CreatePartitions => {
             respond(session, frame, |request| create_partitions::handle(member, names, request)).await

@@ -1,11 +1,12 @@
 //! The reads and changes with which the leader copies committed entries to the archive.
 
-use std::{ops::Range, sync::Arc};
+use std::{ops::Range, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use quorate_archive::{Chain, Change, Pace, Position};
 use quorate_log_engine::{BackgroundWork, Frame, FrameKind, ReadStart};
 use quorate_partition_state::{Outcome, entries::encode};
+use tokio::time::Instant;
 
 use crate::{
     background::yield_to_appends,
@@ -16,6 +17,8 @@ use crate::{
 
 /// The bytes per read of the log.
 const READ_BYTES: usize = 1 << 20;
+/// The time for which the entries of a cut are kept, unless their upload begins.
+const CUT_HELD_FOR: Duration = Duration::from_secs(5);
 
 /// The committed state of a partition at one moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -35,6 +38,8 @@ impl PartitionReplica {
     /// When this replica does not lead, or no majority responds.
     pub async fn cut(&self) -> Result<Cut, ProposeError> {
         self.raft.linearize().await?;
+        // Locked first, so that a purge for a later state finds the hold.
+        let mut hold = self.upload_hold.lock();
         let (log, committed) = (self.raft.store().log(), self.machine.now());
         let (changes, offset) = (&committed.chain.changed_at, committed.high_watermark);
         let index =
@@ -48,6 +53,7 @@ impl PartitionReplica {
             .term_of(index.saturating_sub(1))
             .ok_or_else(|| ProposeError::Unknown("the log was purged".to_owned()))?;
         let start_max = committed.compaction.start_max(committed.log_start_offset);
+        hold.start_max = Some((start_max, Instant::now() + CUT_HELD_FOR));
         Ok(Cut { end: Position { index, term, offset }, start_max, chain_changed_at: changes.end })
     }
 

@@ -122,6 +122,13 @@ impl LogRestore {
         self.write([self.first_entry()].into_iter().chain(batches).collect())
     }
 
+    /// Returns true if the log lacks compacted records that its state retains.
+    #[must_use]
+    pub fn lacks_compacted(&self) -> bool {
+        let (compaction, start) = (self.tracker.state().compaction(), self.tracker.state().log_start_offset());
+        compaction.copied_to() > start && !compaction.missing(start, self.log.start()).is_empty()
+    }
+
     /// Aborts the open transactions and forgets all producers. The archived entries must have ended at `end`.
     ///
     /// # Errors

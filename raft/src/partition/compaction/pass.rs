@@ -86,9 +86,9 @@ pub enum PassError {
     /// The replica does not lead any more, or no majority responds. This is not a failure of compaction.
     #[error(transparent)]
     Interrupted(#[from] ProposeError),
-    /// A follower is catching up, and would have to start again after the pass; or a transaction is open. This is not a
+    /// A follower or an upload is catching up, and would have to start again after the pass; or a transaction is open. This is not a
     /// failure either.
-    #[error("a replica is catching up, or a transaction is open")]
+    #[error("a replica or the archive is catching up, or a transaction is open")]
     Postponed,
     /// The log cannot be read.
     #[error("the log cannot be read: {0}")]
@@ -275,6 +275,9 @@ impl PartitionReplica {
         let due_since = self.cleaner.lock().due_since;
         let has_waited =
             due_since.is_some_and(|since| self.clock.instant().saturating_duration_since(since) > POSTPONED_MAX);
+        if plan.reason >= PassReason::MaxLag && !has_waited && self.is_upload_behind() {
+            return Err(PassError::Postponed);
+        }
         if plan.reason > PassReason::MaxLag && !has_waited && !pass.wait_for_followers().await? {
             return Err(PassError::Postponed);
         }

@@ -48,6 +48,10 @@ impl PartitionReplica {
         }
         let start = log.start().index;
         let may_start_at = committed.may_start_at();
+        let (held, released) = (self.held_start_max(), committed.chain.released_end().index);
+        segments.retain(|segment| {
+            segment.base_index <= released || segment.base_index <= held.0 && segment.base_offset <= held.1
+        });
         let newest = segments.iter().rfind(|segment| {
             let kept = segment.checkpointed && segment.durable && segment.base_index > start;
             kept && may_start_at(segment.base_index, segment.base_offset) && segment.base_index <= committed.end_index

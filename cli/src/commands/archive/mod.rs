@@ -1,23 +1,30 @@
 //! `quorate archive …`
 
+pub(crate) mod offline;
+mod points;
+mod restores;
+
 use std::time::Duration;
 
 use bytesize::ByteSize;
 use clap::{Args, Subcommand};
-use quorate::{ArchiveRequest, ArchiveStatus, Client, TopicName};
-use quorate_cluster_config::visible;
+use quorate::{ArchiveRequest, ArchiveStatus, ArchiveVerification, Client, TopicName};
+use quorate_cluster_config::{moment, visible};
 use serde::Serialize;
 use serde_json::json;
 
 use crate::args;
 use crate::context::Context;
-use crate::error::Failure;
-use crate::output::{View, count, fields, milliseconds, or_dash, time};
+use crate::error::{Failure, warn};
+use crate::output::{View, count, fields, milliseconds, or_dash};
 use crate::progress::Display;
+pub(crate) use restores::{PlanView, wait_for_restores};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The interval between checks whether a restore fails.
-const FAILURE_TIME: Duration = Duration::from_secs(5);
+/// The time before a command shows its progress.
+const QUIET_TIME: Duration = Duration::from_secs(2);
+/// The default of `--timeout` for commands that search the archive.
+pub(crate) const SEARCH_TIMEOUT: Duration = Duration::from_secs(120);
 const INTERVAL_DEFAULT: Duration = Duration::from_secs(10);
 const DAY_MS: u64 = 86_400_000;
 const KEEP_DEFAULT: Duration = Duration::from_millis(7 * DAY_MS);
@@ -40,15 +47,19 @@ pub(crate) enum ArchiveCommand {
     /// Show the age of the newest point, errors, and restores in progress
     #[command(after_help = "Example:\n  quorate archive status --output json | jq .point.age_ms")]
     Status,
+    /// Show the times that can be restored, for the cluster or for one topic
+    Points(points::PointsArgs),
     /// Wait until a whole point has all records that are acknowledged now
     #[command(after_help = "Example:\n  quorate archive now --output json | jq -r .point.hash")]
     Now(WaitArg),
     /// Check all objects and the hash chain; the exit code is 1 if there is a problem
-    #[command(after_help = "Example:\n  quorate archive verify")]
+    #[command(after_help = "Examples:\n  quorate archive verify\n  quorate archive verify --from /mnt/backup")]
     Verify {
         /// Also require a point with this hash, which proves that it is unchanged
         #[arg(long, value_name = "HASH")]
         expect: Option<String>,
+        #[command(flatten)]
+        from: offline::FromArg,
         #[command(flatten)]
         wait: WaitArg,
     },
@@ -118,7 +129,7 @@ async fn follow(
         if began.elapsed() >= wait {
             return Err(Failure::message(format!("stopped waiting: {left}, see `quorate archive status`")));
         }
-        if began.elapsed() >= Duration::from_secs(2) {
+        if began.elapsed() >= QUIET_TIME {
             display.update("", (0, 0), Some((left.clone(), json!({ "waiting": left }))));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -126,14 +137,13 @@ async fn follow(
 }
 
 pub(crate) async fn run(context: &Context, command: ArchiveCommand) -> Result<(), Failure> {
-    let client = context.connect().await?;
     let status = match command {
-        ArchiveCommand::Enable { interval, keep } => enable(context, &client, interval, keep).await?,
-        ArchiveCommand::Disable => ask(context, &client, ArchiveRequest::Disable).await?,
-        ArchiveCommand::Status => ask(context, &client, ArchiveRequest::Status).await?,
-        ArchiveCommand::Now(wait) => next_point(context, &client, ArchiveRequest::Now, wait).await?,
+        ArchiveCommand::Enable { interval, keep } => enable(context, &context.connect().await?, interval, keep).await?,
+        ArchiveCommand::Disable => ask(context, &context.connect().await?, ArchiveRequest::Disable).await?,
+        ArchiveCommand::Status => ask(context, &context.connect().await?, ArchiveRequest::Status).await?,
+        ArchiveCommand::Now(wait) => next_point(context, &context.connect().await?, ArchiveRequest::Now, wait).await?,
         ArchiveCommand::Repair(wait) => {
-            let status = next_point(context, &client, ArchiveRequest::Repair, wait).await?;
+            let status = next_point(context, &context.connect().await?, ArchiveRequest::Repair, wait).await?;
             if let Some(damage) = &status.damage {
                 return Err(Failure::message(format!(
                     "{damage}, and the disks no longer have its records, put it back or trim the topic"
@@ -141,7 +151,16 @@ pub(crate) async fn run(context: &Context, command: ArchiveCommand) -> Result<()
             }
             status
         }
-        ArchiveCommand::Verify { expect, wait } => return verify(context, &client, expect, wait).await,
+        ArchiveCommand::Points(args) => return points::run(context, args).await,
+        ArchiveCommand::Verify { expect, from, wait } => {
+            if expect.as_ref().is_some_and(|hash| hash.len() != 64) && from.from.is_some() {
+                return Err(Failure::message("a hash has 64 hexadecimal digits; `quorate archive now` prints one"));
+            }
+            return match from.from {
+                Some(url) => show_verification(context, offline::report("verify", &url, expect.as_deref()).await?, ""),
+                None => verify(context, &context.connect().await?, expect, wait).await,
+            };
+        }
     };
     context.show(&StatusView::from(status))
 }
@@ -154,41 +173,24 @@ pub(crate) async fn enable(
 ) -> Result<ArchiveStatus, Failure> {
     let status = ask(context, client, ArchiveRequest::Status).await?;
     let current = status.schedule.or(status.former_schedule).unwrap_or((INTERVAL_DEFAULT, KEEP_DEFAULT));
-    ask(
-        context,
-        client,
-        ArchiveRequest::Enable { interval: interval.unwrap_or(current.0), keep: keep.unwrap_or(current.1) },
-    )
-    .await
+    let (interval, keep) = (interval.unwrap_or(current.0), keep.unwrap_or(current.1));
+    let enabled = ask(context, client, ArchiveRequest::Enable { interval, keep }).await?;
+    if keep < current.1 && status.schedule.or(status.former_schedule).is_some() {
+        let [before, after, grace] =
+            [current.1, keep, current.1.min(Duration::from_millis(DAY_MS))].map(|time| lasting(milliseconds(time)));
+        warn(&format!(
+            "the keep time is now {after} instead of {before}; points that are already older are deleted in {grace}, unless you raise --keep again"
+        ));
+    }
+    Ok(enabled)
 }
 
-/// Waits until one topic is restored, or all. Fails if a node keeps reporting that it cannot restore a replica.
-pub(crate) async fn wait_for_restores(
-    context: &Context,
-    client: &Client,
-    topic: Option<&TopicName>,
-    wait: Duration,
-) -> Result<(), Failure> {
-    let left = |status: &ArchiveStatus| {
-        let restores = status.restores.iter().filter(|(name, ..)| topic.is_none_or(|topic| name == topic));
-        let counts = restores.map(|(_, available, all)| (*available, *all)).reduce(|a, b| (a.0 + b.0, a.1 + b.1));
-        Ok(counts.map(|(available, all)| format!("{available} of {all} partitions are restored")))
-    };
-    let failure = async {
-        let mut was_failing = false;
-        loop {
-            tokio::time::sleep(FAILURE_TIME).await;
-            let found =
-                client.conditions().await.unwrap_or_default().into_iter().find(|found| found.kind == "restore_failed");
-            match found {
-                Some(found) if was_failing => {
-                    return Failure::message(format!("the restore is not complete: {}", found.message));
-                }
-                found => was_failing = found.is_some(),
-            }
-        }
-    };
-    tokio::select! { done = follow(context, client, wait, left) => done.map(drop), failure = failure => Err(failure), }
+fn lasting(ms: u64) -> String {
+    // Otherwise a month would have 30.44 days.
+    match ms / DAY_MS {
+        days @ 28.. if ms.is_multiple_of(DAY_MS) => format!("{days}days"),
+        _ => humantime::format_duration(Duration::from_millis(ms)).to_string(),
+    }
 }
 
 async fn next_point(
@@ -216,14 +218,17 @@ async fn verify(context: &Context, client: &Client, expected: Option<String>, wa
         Ok((!found.is_done).then_some(left))
     };
     let status = follow(context, client, wait.wait, left).await?;
-    let found = status.verification.ok_or_else(lost)?;
+    let advice =
+        if status.damage.is_some() { ", put damaged objects back or run `quorate archive repair`" } else { "" };
+    show_verification(context, status.verification.ok_or_else(lost)?, advice)
+}
+
+fn show_verification(context: &Context, found: ArchiveVerification, advice: &str) -> Result<(), Failure> {
     let view = VerifiedView { points: found.points, bytes: found.bytes, hash: found.hash, problems: found.problems };
     context.show(&view)?;
     if view.problems.is_empty() {
         return Ok(());
     }
-    let advice =
-        if status.damage.is_some() { ", put damaged objects back or run `quorate archive repair`" } else { "" };
     Err(Failure::message(format!("the archive has failed the verification{advice}")))
 }
 
@@ -255,11 +260,6 @@ impl From<ArchiveStatus> for StatusView {
 
 impl View for StatusView {
     fn text(&self) -> String {
-        // Otherwise a month would have 30.44 days.
-        let lasting = |ms: u64| match ms / DAY_MS {
-            days @ 28.. if ms.is_multiple_of(DAY_MS) => format!("{days}days"),
-            _ => humantime::format_duration(Duration::from_millis(ms)).to_string(),
-        };
         let schedule = self.interval_ms.zip(self.keep_ms);
         let schedule =
             schedule.map(|(interval, keep)| format!("a point every {}, kept for {}", lasting(interval), lasting(keep)));
@@ -274,7 +274,7 @@ impl View for StatusView {
         fields([
             ("archive", schedule.unwrap_or_else(|| "disabled".to_owned())),
             ("location", shown(&self.location)),
-            ("newest point", or_dash(point.map(|point| time(point.time_ms)))),
+            ("newest point", or_dash(point.map(|point| moment::format(point.time_ms)))),
             ("hash", shown(&point.map(|point| point.hash.clone()))),
             ("behind by", or_dash(point.map(|point| lasting(point.age_ms)))),
             ("entries left", self.backlog_entries.to_string()),

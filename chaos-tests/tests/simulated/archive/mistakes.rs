@@ -1,0 +1,88 @@
+//! Commands that would lose more than their user expects.
+
+use quorate::ErrorCode;
+
+use super::*;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deleted_topic_is_complete_and_is_found_behind_its_successor() {
+    let source = Source::start(&["orders"], HOUR).await;
+    source.client.archive(ArchiveRequest::Enable { interval: HOUR, keep: HOUR }).await.unwrap();
+    source.point(ArchiveRequest::Now).await;
+    append(&source.client, "orders", 0..5).await;
+    source.client.delete_topic(&name("orders")).await.unwrap();
+    source.cluster.create_topic(&source.client, "orders", 1).await;
+    source.point(ArchiveRequest::Now).await;
+
+    let periods = source.client.restore_periods(Some(&name("orders"))).await.unwrap();
+    assert_eq!(periods.iter().map(|period| period.has_ended).collect::<Vec<_>>(), [true, false]);
+    let plan = source.plan(request("orders", "back")).await.unwrap();
+    assert!(plan.warnings[0].ends_with(&quorate_cluster_config::moment::format(periods[0].last_ms)), "{plan:?}");
+    assert_eq!(source.restore_topic("orders", "back", Some(periods[0].last_ms)).await.len(), 5);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn groups_get_their_offsets_before_the_records_or_nothing_changes() {
+    let source = Source::start(&["orders", "refunds"], HOUR).await;
+    let (client, group) = (&source.client, Name::parse("billing").unwrap());
+    let first = async || PartitionId { topic: client.topic(&name("orders")).await.unwrap().id, index: 0 };
+    append(client, "orders", 0..5).await;
+    client.reset_group(&group, &[(first().await, Some(3))]).await.unwrap();
+    client.delete_topic(&name("orders")).await.unwrap();
+    let member = client.group_consumer(&group, [name("refunds")]).build().await.unwrap();
+    let mut restore = RestoreRequest::from(request("orders", "orders"));
+    restore.with_groups = true;
+    assert_eq!(client.restore(restore.clone()).await.unwrap_err().code(), Some(ErrorCode::GroupNotEmpty));
+    assert_eq!(client.topic(&name("orders")).await.unwrap_err().code(), Some(ErrorCode::UnknownTopic));
+
+    member.close().await.unwrap();
+    client.restore(restore).await.unwrap();
+    wait_for_restores(client).await;
+    let (committed, first) = (client.group(&group).await.unwrap().committed, first().await);
+    assert!(
+        committed.iter().any(|(partition, committed)| (*partition, committed.offset) == (first, 3)),
+        "{committed:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shorter_keep_time_has_a_grace_period() {
+    let source = Source::with(1, &["orders"], 60 * SECOND, &[]).await;
+    append(&source.client, "orders", 0..5).await;
+    source.client.delete_topic(&name("orders")).await.unwrap();
+    tokio::time::sleep(15 * SECOND).await;
+    source.client.archive(ArchiveRequest::Enable { interval: SECOND, keep: 10 * SECOND }).await.unwrap();
+    tokio::time::sleep(30 * SECOND).await;
+    assert_eq!(source.plan(request("orders", "orders")).await.unwrap().topics[0].1, [5]);
+    until("the point expires", 2 * WITHIN, async || {
+        source.plan(request("orders", "orders")).await.err().ok_or(String::new())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_protected_topic_keeps_its_backup_and_its_replicas() {
+    let source = Source::start(&["ledger"], HOUR).await;
+    source.set("ledger", "protected", "true").await.unwrap();
+    let fewer = TopicAlteration::default().replication_factor(1);
+    for error in [
+        source.set("ledger", "archive", "false").await.unwrap_err(),
+        source.client.archive(ArchiveRequest::Disable).await.unwrap_err().to_string(),
+        source.client.alter_topic(&name("ledger"), &fewer).await.unwrap_err().to_string(),
+    ] {
+        assert!(error.contains("topic ledger is protected"), "{error}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn compacted_records_prevent_tiering_until_they_are_trimmed() {
+    let source = Source::with(1, &["users"], HOUR, &[]).await;
+    source.set("users", "index.keys", "false").await.unwrap();
+    source.set("users", "cleanup.policy", "compact").await.unwrap();
+    append(&source.client, "users", 0..20).await;
+    source.compact("users").await;
+    source.set("users", "cleanup.policy", "delete").await.unwrap();
+    assert!(source.set("users", "remote.storage.enable", "true").await.unwrap_err().contains("compacted records"));
+    source.client.trim(&name("users"), 0, 20).await.unwrap();
+    source.set("users", "remote.storage.enable", "true").await.unwrap();
+}

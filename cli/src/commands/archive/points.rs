@@ -1,0 +1,90 @@
+//! `quorate archive points`
+
+use clap::Args;
+use quorate::{RestorePeriod, TopicName};
+use quorate_cluster_config::moment;
+use serde::Serialize;
+
+use super::{
+    SEARCH_TIMEOUT,
+    offline::{self, FromArg},
+};
+use crate::{
+    context::Context,
+    error::Failure,
+    output::{Columns, View, or_dash},
+};
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Each row stands for consecutive points. Any time in it selects the last point up to that time. Without a topic, it shows the \
+whole cluster, and the topics that were deleted or have left the backup.
+
+Examples:
+  quorate archive points
+  quorate archive points orders --from /mnt/backup")]
+pub(crate) struct PointsArgs {
+    /// Show the topics that had this name, including deleted ones
+    topic: Option<TopicName>,
+    #[command(flatten)]
+    from: FromArg,
+}
+
+#[derive(Serialize)]
+struct PointsView {
+    periods: Vec<PeriodView>,
+}
+
+#[derive(Serialize)]
+struct PeriodView {
+    location: String,
+    topic: Option<String>,
+    topic_id: Option<u64>,
+    ended: bool,
+    whole: bool,
+    first_ms: i64,
+    last_ms: i64,
+    points: u64,
+}
+
+pub(super) async fn run(context: &Context, PointsArgs { topic, from }: PointsArgs) -> Result<(), Failure> {
+    let context = context.with_timeout_default(SEARCH_TIMEOUT);
+    let periods = match from.from {
+        Some(url) => offline::report("points", &url, topic.as_ref().map(ToString::to_string).as_deref()).await?,
+        None => context.within("listing the points", context.connect().await?.restore_periods(topic.as_ref())).await?,
+    };
+    if let Some(topic) = topic.filter(|_| periods.is_empty()) {
+        return Err(Failure::message(format!(
+            "the archive has no topic {topic}, it may have expired or have archive=false; omit the name to see the deleted topics"
+        )));
+    }
+    let view = |RestorePeriod { location, topic, has_ended, is_whole, first_ms, last_ms, points, .. }| {
+        let (topic, topic_id) = topic.map(|(name, id)| (name.to_string(), id.0)).unzip();
+        PeriodView { location, topic, topic_id, ended: has_ended, whole: is_whole, first_ms, last_ms, points }
+    };
+    context.show(&PointsView { periods: periods.into_iter().map(view).collect() })
+}
+
+impl View for PointsView {
+    fn text(&self) -> String {
+        let table = |periods: &[PeriodView]| {
+            let mut table = Columns::new(&["TOPIC", "ID", "FROM", "TO", "POINTS", "KIND", "NOTE"]).right(&[1, 4]);
+            for period in periods {
+                table.row([
+                    period.topic.clone().unwrap_or_else(|| "(all)".to_owned()),
+                    or_dash(period.topic_id),
+                    moment::format(period.first_ms),
+                    moment::format(period.last_ms),
+                    period.points.to_string(),
+                    if period.whole { "whole" } else { "partial" }.to_owned(),
+                    if period.ended { "deleted or opted out" } else { "" }.to_owned(),
+                ]);
+            }
+            format!("{}\n{}", periods[0].location, table.text())
+        };
+        match self.periods.chunk_by(|a, b| a.location == b.location).map(table).collect::<Vec<_>>() {
+            none if none.is_empty() => "the archive has no points".to_owned(),
+            tables => tables.join("\n\n"),
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! Finds out whether this node cannot use the archive although most others can. It then gives up its leaderships.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::future::join_all;
+use quorate_archive::{Operation, PointName};
+use quorate_node_cluster::{Member, every};
+use tokio::time::{Instant, timeout};
+
+use super::{
+    ArchiveService, archives,
+    calls::{CALL_TIMEOUT, Request},
+    own_archive, text,
+};
+
+const TICK: Duration = Duration::from_millis(500);
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The nodes that must have access for the lack of it to count as this node's fault.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Enough {
+    /// For an upload, which must not go to another store than the point.
+    One,
+    Half,
+}
+
+/// Returns the newest point according to the metadata.
+pub(super) fn recorded_point(member: &Member) -> Option<PointName> {
+    PointName::parse(member.metadata.state().backup().newest.as_deref()?)
+}
+
+/// Checks that this node finds the newest point, which a stale or foreign store lacks.
+pub(super) async fn probe(member: &Member, writes: bool) -> Result<(), String> {
+    let archive = own_archive(member)?;
+    let probe = async {
+        match recorded_point(member) {
+            Some(point) => archive.check_point(point).await?,
+            None => _ = archive.marker().await?,
+        }
+        if writes { archive.probe(member.identity.node).await } else { Ok(()) }
+    };
+    timeout(PROBE_TIMEOUT, probe).await.map_err(|_| format!("{} does not respond", archive.url()))?.map_err(text)
+}
+
+impl ArchiveService {
+    /// Fails if this node cannot use the archive, but enough others can.
+    pub(super) async fn check_access(
+        self: &Arc<Self>,
+        member: &Arc<Member>,
+        writes: bool,
+        enough: Enough,
+    ) -> Result<(), String> {
+        if member.metadata.state().tracks_backup().is_err() || probe(member, writes).await.is_ok() {
+            return Ok(());
+        }
+        let nodes = member.reachable_nodes();
+        let probes = nodes.iter().map(|node| self.ask(member, *node, Request::Probe, PROBE_TIMEOUT + CALL_TIMEOUT));
+        let working = join_all(probes).await.iter().flatten().count();
+        // Again, because the store may just have returned.
+        if 2 * working >= nodes.len() || working > 0 && enough == Enough::One {
+            probe(member, writes).await
+        } else {
+            Ok(())
+        }
+    }
+
+    pub(super) async fn watch_access(self: Arc<Self>, member: Arc<Member>) {
+        let (mut ticks, mut probed_at, mut put_errors) = (every(TICK), None::<Instant>, 0);
+        loop {
+            ticks.tick().await;
+            let state = member.metadata.state();
+            if state.archive().schedule.is_none() || state.nodes().count() < 2 {
+                *member.healing.archive_error.lock() = None;
+            } else if probed_at.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL) {
+                let errors = archives(&member).traffic(Operation::Put).errors;
+                let writes = std::mem::replace(&mut put_errors, errors) < errors
+                    || member.healing.archive_error.lock().is_some();
+                let checked = match own_archive(&member) {
+                    Ok(_) => self.check_access(&member, writes, Enough::Half).await,
+                    Err(unset) => Err(unset),
+                };
+                *member.healing.archive_error.lock() =
+                    checked.err().map(|why| format!("it cannot use the archive: {why}"));
+                probed_at = Some(Instant::now());
+            }
+        }
+    }
+}

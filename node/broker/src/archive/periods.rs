@@ -1,0 +1,53 @@
+//! The times that can be restored.
+
+use quorate_archive::{Archive, ArchiveError, Lifetime, PointName};
+use quorate_cluster_config::TopicName;
+use quorate_node_cluster::Member;
+use quorate_protocol::{ApiError, RestorePeriod};
+
+use super::{archive_of, invalid, plan::topics_of, text};
+
+/// Returns the periods of the topics with one name, or else those of the cluster and of its deleted topics.
+///
+/// # Errors
+/// If the store fails.
+pub async fn periods(archive: &Archive, name: Option<&TopicName>) -> Result<Vec<RestorePeriod>, ArchiveError> {
+    let (topics, kept, mut periods) = (archive.lifetimes(topics_of, None).await?, archive.kept().await?, Vec::new());
+    let mut add = |topic: Option<&Lifetime>, points: &[PointName]| {
+        for run in points.chunk_by(|a, b| a.is_whole == b.is_whole && a.round == b.previous) {
+            let (mut period, first, last) = (RestorePeriod::default(), run[0], run[run.len() - 1]);
+            (period.location, period.topic) = (archive.url(), topic.map(|topic| (topic.name.clone(), topic.id)));
+            (period.has_ended, period.is_whole) = (topic.is_some_and(|topic| topic.has_ended), first.is_whole);
+            (period.first_ms, period.last_ms, period.points) = (first.time_ms, last.time_ms, run.len() as u64);
+            periods.push(period);
+        }
+    };
+    if name.is_none() {
+        add(None, &kept);
+    }
+    for topic in topics.iter().filter(|topic| name.map_or(topic.has_ended, |name| *name == topic.name)) {
+        let points = &kept[kept.partition_point(|point| point.round < topic.first_round)..];
+        add(Some(topic), &points[..points.partition_point(|point| point.round <= topic.last.round)]);
+    }
+    Ok(periods)
+}
+
+/// Returns the [`periods`] in the archives of a cluster, and of those of its ancestors that still have one.
+///
+/// # Errors
+/// If the store fails.
+pub async fn periods_of_cluster(member: &Member, name: Option<TopicName>) -> Result<Vec<RestorePeriod>, ApiError> {
+    let (state, own, mut all) = (member.metadata.state(), member.identity.cluster, Vec::new());
+    for cluster in state.archived_clusters(own).into_iter().rev() {
+        match archive_of(member, cluster).await {
+            Ok(archive) => all.extend(periods(&archive, name.as_ref()).await.map_err(|error| invalid(text(error)))?),
+            Err(why) if cluster == own => return Err(invalid(why)),
+            Err(_) => {}
+        }
+    }
+    // The next point may not be written yet.
+    for period in &mut all {
+        period.has_ended |= period.topic.as_ref().is_some_and(|(_, id)| state.was_deleted(*id));
+    }
+    Ok(all)
+}

@@ -1,0 +1,210 @@
+//! The choice of the point from which a topic is restored, and the start of that restore.
+
+use std::sync::Arc;
+
+use quorate_archive::{Archive, ArchiveError, PointName};
+use quorate_cluster_config::{
+    Timeline, TopicName, TopicOptionChanges, moment,
+    topic_options::{RETENTION_BYTES, RETENTION_MS},
+};
+use quorate_metadata::{ArchivedTopic, BackupChange, MetadataCommand, MetadataRefusal, RestoreSource};
+use quorate_node_cluster::Member;
+use quorate_protocol::{ApiError, RestorePlan, RestoreRequest, RestoreTopicRequest, RestoredTopic};
+use tokio::time::{Instant, timeout_at};
+
+use super::{
+    ArchiveService, archive_of, archives,
+    calls::{CALL_TIMEOUT, Request, Response},
+    invalid,
+    offsets::offsets_of,
+    plan::{catalog, plan, time_warning, topics_of},
+    text,
+};
+use crate::{access::Access, commands::execute, errors};
+
+/// A point for a topic.
+struct Choice {
+    archive: Archive,
+    point: PointName,
+    has_newer_partial: bool,
+    warnings: Vec<String>,
+}
+
+fn advice(name: &TopicName) -> String {
+    format!("`quorate archive points {name}` shows the times for --to")
+}
+
+/// Returns `None` if an earlier archive may have the topic.
+async fn choose_in(
+    member: &Member,
+    archive: Archive,
+    request: &RestoreTopicRequest,
+) -> Result<Option<Choice>, ArchiveError> {
+    let (RestoreTopicRequest { name, time_ms, allows_partial, .. }, mut warnings) = (request, Vec::new());
+    let only_partial =
+        || ArchiveError::NotFound(format!("only partial points have topic {name}; use one with --partial"));
+    let (newest, point);
+    if let Some(time_ms) = *time_ms {
+        let is_early = |point_ms| point_ms <= time_ms;
+        let Some(found) = archive.newest(is_early, |_| true).await? else { return Ok(None) };
+        let is_allowed = |point: PointName| point.is_whole || *allows_partial;
+        (newest, point) = (found, archive.newest(is_early, is_allowed).await?.ok_or_else(only_partial)?);
+        warnings.extend(time_warning(&archive, point, time_ms).await?);
+    } else {
+        let (mut all, horizon) = (archive.lifetimes_of(name, topics_of).await?, archive.horizon().await?);
+        let Some(topic) = all.pop() else { return Ok(None) };
+        let whole = topic.last_whole.filter(|point| point.round >= horizon);
+        (newest, point) = (topic.last, if *allows_partial { topic.last } else { whole.ok_or_else(only_partial)? });
+        let state = member.metadata.state();
+        if topic.has_ended || state.topic(topic.id).is_none() || state.archive().schedule.is_none() {
+            let time = moment::format(point.time_ms);
+            warnings.push(format!(
+                "the backup of topic {name} ends at {time}; any records that it acknowledged later are missing"
+            ));
+        }
+        if let Some(earlier) = all.iter().rfind(|earlier| earlier.id != topic.id) {
+            let time = moment::format(earlier.last_whole.unwrap_or(earlier.last).time_ms);
+            warnings.push(format!("an earlier topic {name} was deleted, and this is a later one; to restore the deleted one, add --to {time}"));
+        }
+    }
+    if point != newest {
+        warnings.push("a newer point may have more records, but is partial; --partial uses it".to_owned());
+    }
+    Ok(Some(Choice { archive, point, has_newer_partial: point != newest, warnings }))
+}
+
+/// Searches the cluster's own archive, and then those from which it descends.
+async fn choose(member: &Member, request: &RestoreRequest) -> Result<Choice, String> {
+    let (state, own, name) = (member.metadata.state(), member.identity.cluster, &request.topic.name);
+    if let Some((cluster, round)) = request.point {
+        if !state.archived_clusters(own).contains(&cluster) {
+            return Err(format!("this cluster was not restored from cluster {cluster}; plan the restore again"));
+        }
+        let archive = archive_of(member, cluster).await?;
+        let point = archive.point_of(round).await.map_err(|error| format!("{error}; {}", advice(name)))?;
+        return Ok(Choice { archive, point, has_newer_partial: false, warnings: Vec::new() });
+    }
+    let absent = format!(
+        "the archive has no topic {name}{}",
+        if request.topic.time_ms.is_some() { " at that time" } else { "" }
+    );
+    for cluster in state.archived_clusters(own) {
+        let archive = archive_of(member, cluster)
+            .await
+            .map_err(|why| if cluster == own { why } else { format!("{absent}, and {why}") })?;
+        if let Some(choice) = choose_in(member, archive, &request.topic).await.map_err(text)? {
+            return Ok(choice);
+        }
+    }
+    Err(format!("{absent}; `quorate archive points` shows what can be restored"))
+}
+
+/// Returns the plan, with the new topic and its timeline.
+async fn prepare(
+    member: &Member,
+    request: &RestoreRequest,
+    report: impl Fn(&ArchiveError) -> String,
+) -> Result<(RestorePlan, Choice, ArchivedTopic, Timeline), String> {
+    let (choice, name) = (choose(member, request).await?, &request.topic.name);
+    let advise = |why: String| format!("{why}; {}", advice(name));
+    let snapshot = choice.archive.snapshot(choice.point, |_| true).await.map_err(|error| advise(report(&error)))?;
+    let catalog = catalog(&snapshot.contents.catalog)?;
+    let topic = catalog.topics.iter().find(|topic| topic.name == *name).cloned();
+    let mut topic = topic.ok_or_else(|| advise(format!("the archive has no topic {name} at that time")))?;
+    if !topic.options.is_archived() {
+        return Err(advise(format!(
+            "topic {name} had the option archive=false, so the archive does not have its records"
+        )));
+    }
+    let (mut plan, mut problems) =
+        plan(archives(member), &choice.archive, &snapshot, std::slice::from_ref(&topic), report).await.map_err(text)?;
+    if let Some(problem) = problems.pop() {
+        return Err(advise(format!("{problem}; put it back, or choose another point")));
+    }
+    (plan.offsets, plan.has_newer_partial) = (offsets_of(&snapshot, topic.id)?, choice.has_newer_partial);
+    plan.warnings.extend(choice.warnings.iter().cloned());
+    // The records keep their times, so the old limits might delete them at once.
+    let unlimited = TopicOptionChanges::new().set(RETENTION_MS, -1).set(RETENTION_BYTES, -1);
+    topic.options.apply(&unlimited, &mut topic.config).map_err(text)?;
+    topic.name = request.topic.new_name.clone();
+    let ends = plan.topics.first().map_or(&[][..], |(_, ends)| ends);
+    let timeline = catalog.timelines().remove(&topic.id).unwrap_or_default().restored(rand::random(), ends);
+    Ok((plan, choice, topic, timeline))
+}
+
+impl ArchiveService {
+    /// As [`restore`](Self::restore), for clients of protocol version 16.
+    pub async fn restore_topic(
+        self: &Arc<Self>,
+        member: &Arc<Member>,
+        access: &Access,
+        request: RestoreTopicRequest,
+        deadline: Instant,
+    ) -> Result<RestoredTopic, ApiError> {
+        let RestorePlan { metadata_index, time_ms, has_newer_partial, offsets, .. } =
+            self.restore(member, access, request.into(), deadline).await?;
+        Ok(RestoredTopic { metadata_index, time_ms, has_newer_partial, offsets })
+    }
+
+    /// Plans the restore of a topic, and creates the topic unless this is a dry run.
+    pub async fn restore(
+        self: &Arc<Self>,
+        member: &Arc<Member>,
+        access: &Access,
+        request: RestoreRequest,
+        deadline: Instant,
+    ) -> Result<RestorePlan, ApiError> {
+        member.refresh_metadata(CALL_TIMEOUT).await;
+        let (state, RestoreTopicRequest { name, new_name, .. }) = (member.metadata.state(), &request.topic);
+        let level = if request.with_groups { state.tracks_backup() } else { state.allows_archive() };
+        level.map_err(|not_yet| errors::below_level(&not_yet))?;
+        if let Some(name) = [name, new_name].into_iter().find(|name| name.is_system()) {
+            return Err(errors::system_topic(name));
+        }
+        let prepared = timeout_at(deadline, prepare(member, &request, |error| self.report(member, error))).await;
+        let prepared = prepared
+            .map_err(|_| invalid("the archive was not read in time, and nothing was changed; raise the timeout"))?;
+        let (mut plan, Choice { archive, point, .. }, topic, timeline) = prepared.map_err(invalid)?;
+        if state.topic_named(new_name).is_some() {
+            return Err(errors::of_refusal(&MetadataRefusal::TopicExists(new_name.clone())));
+        }
+        let with_groups = request.with_groups && !plan.offsets.is_empty();
+        if with_groups && state.topic_named(&TopicName::consumer_groups()).is_some() {
+            let checked = self.commit(member, None, &mut plan.offsets.clone()).await;
+            checked.map_err(|error| {
+                ApiError::new(error.code, format!("nothing was restored, because {}", error.message))
+            })?;
+        }
+        if request.is_dry_run {
+            return Ok(plan);
+        }
+        let (source, live) =
+            (RestoreSource { cluster: archive.cluster, round: point.round }, member.nodes_for_new_partitions().await);
+        let command = match state.tracks_backup() {
+            Ok(()) => {
+                MetadataCommand::Backup(BackupChange::RestoreTopic { source, topic, live, timeline, with_groups })
+            }
+            Err(_) => MetadataCommand::RestoreTopic { source, topic, live },
+        };
+        plan.metadata_index = execute(member, access, command, deadline).await?.1;
+        // A sweep that has not seen the restore has moved its horizon before.
+        if archive.horizon().await.is_ok_and(|horizon| horizon > source.round) {
+            return Err(invalid("the point has just expired; delete the new topic, and choose a later time"));
+        }
+        Ok(plan)
+    }
+
+    /// Returns the bytes that the nodes have downloaded for one restore or for all, and their total.
+    pub async fn restore_progress(self: &Arc<Self>, member: &Arc<Member>, topic: Option<TopicName>) -> (u64, u64) {
+        let state = member.metadata.state();
+        let id = topic.as_ref().and_then(|name| state.topic_named(name)).map(|row| row.id);
+        if state.tracks_backup().is_err() || id.is_some() != topic.is_some() {
+            return (0, 0);
+        }
+        let responses = self.ask_all(member, &member.reachable_nodes(), Request::Downloads(id)).await;
+        responses.into_iter().fold((0, 0), |sum, (_, response)| match response {
+            Response::Downloads(done, all) => (sum.0 + done, sum.1 + all),
+            _ => sum,
+        })
+    }
+}
