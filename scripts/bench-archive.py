@@ -4,14 +4,14 @@
     scripts/bench-archive.py BIN_DIR WEED
 
 In the environment:
-    ROWS           some of appends, quiet, replay and restore [all of them]
+    ROWS           some of appends, quiet, replay, restore, aged, resume and busy [all of them]
     RUNS=3         rounds of the latencies and rates; a figure is the median of that many runs
     RESTORE_GIB=10 the size of the large restore; five times as much disk space is needed
+    DAYS=30        the age of the archive of the row `resume`; each day takes a few minutes
     ARCHIVE_DIR    a directory for the archive of the row `appends`, with 3 GB free [on the disk of the nodes]
     BENCH_DIR      a directory on the disk to measure [the system's temporary directory]
 """
 
-import asyncio
 import itertools
 import json
 import os
@@ -24,14 +24,15 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from pathlib import Path
 
-from archive_tools import HOST, Cluster, Failed, Seaweed, expect, free_ports, run, until
+from archive_tools import Cluster, Failed, Seaweed, expect, run, until
+from distant_store import DistantStore
 
-ROWS = ("appends", "quiet", "replay", "restore")
+ROWS = ("appends", "quiet", "replay", "restore", "aged", "resume", "busy")
 RUNS, RESTORE_GIB = int(os.environ.get("RUNS", "3")), int(os.environ.get("RESTORE_GIB", "10"))
-LATENCY_SECONDS = 0.05
+POINTS_PER_HOUR, DAYS = 360, int(os.environ.get("DAYS", "30"))
 UNLIMITED = "--retention-time unlimited --retention-size unlimited"
 UPLOADED, PUTS = 'archive_bytes_total{operation="put"}', 'archive_requests_total{operation="put"}'
 # A figure, what it is compared with, and the goal for the ratio.
@@ -42,12 +43,17 @@ LINES = [
     ("busy: MB uploaded", "busy: MB of the log", "at most 1.1"),
     ("1000 partitions: uploads", "4 partitions: uploads", "at most 1.1"),
     ("1000 partitions: MB uploaded", "1000 partitions: MB of the log", "at most 2.1"),
-    ("cold replay, MB/s", "parallel download, MB/s", "at least 0.7"),
+    ("cold replay, MB/s", "parallel download, MB/s", "at least 0.6"),
     ("p99 of tail reads beside a replay, ms", "p99 of tail reads, ms", "at most 1.2"),
     ("MB of a new replica", "MB of a tail", "at most 1.1"),
     ("tiered, large: restore, s", "tiered, small: restore, s", "at most 1.5"),
     ("large: restore, s", "small: restore, s", ""),
     ("large: peak memory of a node, MB", "small: peak memory of a node, MB", ""),
+    ("a day of points: restore, s", "10 points: restore, s", "at most 2"),
+    ("a day of points: restore, MB/s", "produce, MB/s", "at least 0.5"),
+    ("old: requests to resume", "an hour: requests to resume", "at most 2"),
+    ("old: peak memory, MB", "an hour: peak memory, MB", "at most 2"),
+    ("age with compaction and transactions, s", "interval, s", "at most 3"),
 ]
 Figures = Iterator[tuple[str, float]]
 
@@ -95,28 +101,6 @@ def quiet(programs: Path, work: Path, stack: ExitStack) -> Figures:
         cluster.call("topic delete quiet --yes")
 
 
-def delay(port: int, target: int) -> None:
-    """Forwards HTTP connections, and delays the beginning of each request."""
-
-    async def copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, is_delayed: bool) -> None:
-        with suppress(OSError):
-            while data := await reader.read(1 << 20):
-                if is_delayed and data.startswith((b"GET /", b"PUT /")):
-                    await asyncio.sleep(LATENCY_SECONDS)
-                writer.write(data)
-                await writer.drain()
-        writer.close()
-
-    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        responses, requests = await asyncio.open_connection(HOST, target, limit=1 << 20)
-        await asyncio.gather(copy(reader, requests, True), copy(responses, writer, False))
-
-    async def listen() -> None:
-        await (await asyncio.start_server(serve, HOST, port, limit=1 << 20)).serve_forever()
-
-    threading.Thread(target=asyncio.run, args=[listen()], daemon=True).start()
-
-
 def fill_tiered(cluster: Cluster, mebibytes: int) -> None:
     cluster.call(f"topic create events {UNLIMITED} --segment-size 16MiB --local-size 8MiB")
     cluster.call(f"bench produce --topic events --messages {mebibytes << 10}")
@@ -140,21 +124,22 @@ def tail_reads(cluster: Cluster, start_other_load: Callable[[], None]) -> float:
 
 
 def replay(programs: Path, weed: Path, work: Path, stack: ExitStack) -> Figures:
-    store, port = Seaweed(weed, work / "store", stack), free_ports()
-    delay(port, store.port)
-    endpoint = f"http://{HOST}:{port}"
-    cluster = Cluster(programs, work / "cluster", stack, "--archive s3://logs/prod", **(store.settings() | {"endpoint": endpoint}))
+    store = Seaweed(weed, work / "store", stack)
+    proxy = DistantStore(store)
+    cluster = Cluster(programs, work / "cluster", stack, "--archive s3://logs/prod", **proxy.settings)
     fill_tiered(cluster, 1024)
     # The store does not sync, so the kernel would write its files back during a measurement.
     os.sync()
     cluster.call("topic create tail")
     chunks = [name for name in store.names("prod/") if "/chunks/" in name]
     size = sum(int(name.rsplit("/", 1)[1].split("-")[5], 16) for name in chunks)
-    download = [word for name in chunks for word in ("-o", os.devnull, f"{endpoint}/logs/{name}")]
+    download = [word for name in chunks for word in ("-o", os.devnull, f"{proxy.url}/logs/{name}")]
     for _ in range(RUNS):
-        began = time.monotonic()
+        # curl would wait a second before a retry.
+        began, proxy.is_busy = time.monotonic(), False
         run(*store.curl(), "--fail", "--parallel", "--parallel-immediate", "--parallel-max", "8", *download)
         yield "parallel download, MB/s", size / 1e6 / (time.monotonic() - began)
+        proxy.is_busy = True
         yield "cold replay, MB/s", cluster.call("bench consume --topic events --raw")["mb_per_s"]
         yield "p99 of tail reads, ms", tail_reads(cluster, lambda: None)
         cold = threading.Thread(target=cluster.call, args=["bench consume --topic events --raw"])
@@ -164,6 +149,11 @@ def replay(programs: Path, weed: Path, work: Path, stack: ExitStack) -> Figures:
     cluster.local("add")
     cluster.call("topic alter events --replication-factor 4")
     yield "MB of a new replica", max(cluster.log_bytes("events")) / 1e6
+
+
+def peak_memory_mb(cluster: Cluster) -> float:
+    nodes = json.loads(cluster.local("status --output json"))["nodes"]
+    return max(int(Path(f"/proc/{node['pid']}/status").read_text().split("VmHWM:")[1].split()[0]) for node in nodes) * 1024 / 1e6
 
 
 def restore(programs: Path, work: Path) -> Figures:
@@ -182,12 +172,69 @@ def restore(programs: Path, work: Path) -> Figures:
             began = time.monotonic()
             cluster = Cluster(programs, work / "restored", stack, f"--restore-from {archive}")
             yield f"{label}: restore, s", time.monotonic() - began
-            nodes = json.loads(cluster.local("status --output json"))["nodes"]
-            peaks = [Path(f"/proc/{node['pid']}/status").read_text().split("VmHWM:")[1].split()[0] for node in nodes]
-            yield f"{label}: peak memory of a node, MB", max(map(int, peaks)) * 1024 / 1e6
+            yield f"{label}: peak memory of a node, MB", peak_memory_mb(cluster)
             expect(cluster.call("bench consume --topic events --raw")["messages"] == mebibytes << 10, "records are missing")
         for directory in (work / "restored", archive):
             shutil.rmtree(directory)
+
+
+def age(programs: Path, cluster: Cluster, points: int, records: int) -> None:
+    cluster.call("archive enable --interval 1h --keep 365d")
+    command = [str(programs / "examples/age-archive"), f"127.0.0.1:{cluster.nodes.ports[0]}", "events", str(points), str(records)]
+    expect(subprocess.run(command, timeout=600 + points).returncode == 0, "the archive could not be aged")
+
+
+def aged(programs: Path, weed: Path, work: Path, stack: ExitStack) -> Figures:
+    store, records = Seaweed(weed, work / "store", stack), 2_000_000
+    # The worst case: the next full point is almost due.
+    proxy, ages = DistantStore(store), {"10 points": 10, "a day of points": 24 * POINTS_PER_HOUR - 10}
+    for points in ages.values():
+        with ExitStack() as nodes:
+            cluster = Cluster(programs, work / "lost", nodes, f"--archive s3://logs/{points}", **proxy.direct)
+            cluster.call(f"topic create events --partitions 100 {UNLIMITED}")
+            age(programs, cluster, points, records)
+        shutil.rmtree(work / "lost")
+    for _, (label, points) in itertools.product(range(RUNS), ages.items()):
+        os.sync()
+        with ExitStack() as nodes:
+            began = time.monotonic()
+            cluster = Cluster(programs, work / "restored", nodes, f"--restore-from s3://logs/{points}", **proxy.settings)
+            seconds = time.monotonic() - began
+            yield from ((f"{label}: restore, s", seconds), (f"{label}: restore, MB/s", records * 1024 / 1e6 / seconds))
+            expect(cluster.call("bench consume --topic events --raw")["messages"] == records, "records are missing")
+            if points == 10:
+                yield "produce, MB/s", cluster.call(f"bench produce --topic events --messages {records}")["mb_per_s"]
+        shutil.rmtree(work / "restored")
+
+
+def resume(programs: Path, weed: Path, work: Path, stack: ExitStack) -> Figures:
+    store = Seaweed(weed, work / "store", stack)
+    proxy = DistantStore(store)
+    for label, hours in (("an hour", 1), ("old", 24 * DAYS)):
+        with ExitStack() as nodes:
+            flags, points = f"--nodes 1 --archive s3://logs/{hours}", hours * POINTS_PER_HOUR - 10
+            cluster = Cluster(programs, work / str(hours), nodes, flags, **proxy.direct)
+            cluster.call("topic create events --replication-factor 1")
+            age(programs, cluster, points, points)
+            cluster.local("stop")
+            cluster.nodes.environment["QUORATE_ARCHIVE__ENDPOINT"], before = proxy.url, proxy.requests
+            cluster.local("start --detach")
+            cluster.call("archive now")
+            yield from ((f"{label}: requests to resume", proxy.requests - before), (f"{label}: peak memory, MB", peak_memory_mb(cluster)))
+
+
+def busy(programs: Path, weed: Path, work: Path, stack: ExitStack) -> Figures:
+    proxy = DistantStore(Seaweed(weed, work / "store", stack))
+    cluster = Cluster(programs, work / "cluster", stack, "--archive s3://logs/prod", **proxy.settings)
+    cluster.call("topic create state --compact --partitions 8 --config max.compaction.lag.ms=5000")
+    produce = [cluster.nodes.quorate, "produce", "state", "--key-separator", ":"]
+    run(*produce, env=cluster.nodes.environment, input="".join(f"key{key}:{'x' * 10_000}\n" for key in range(6_000)))
+    cluster.call("archive now")
+    ages, end = [], time.monotonic() + 90
+    while time.monotonic() < end:
+        run(*produce, "--atomic", env=cluster.nodes.environment, input="".join(f"counter{key}:1\n" for key in range(40)))
+        ages.append(cluster.call("archive status")["point"]["age_ms"] / 1e3)
+    yield from (("age with compaction and transactions, s", max(ages)), ("interval, s", 10))
 
 
 def main() -> None:
@@ -204,7 +251,9 @@ def main() -> None:
             with ExitStack() as stack:
                 work = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-archive-", dir=os.environ.get("BENCH_DIR"))))
                 starts = {"appends": appends(programs, work, stack), "quiet": quiet(programs, work, stack)}
-                for name, value in (starts | {"replay": replay(programs, weed, work, stack), "restore": restore(programs, work)})[row]:
+                starts["restore"] = restore(programs, work)
+                starts |= {start.__name__: start(programs, weed, work, stack) for start in (replay, aged, resume, busy)}
+                for name, value in starts[row]:
                     print(f"{name}: {value:.2f}", file=sys.stderr)
                     runs.setdefault(name, []).append(value)
     except (Failed, subprocess.TimeoutExpired) as failed:

@@ -24,6 +24,7 @@ bench-keys: optimized
 	@scripts/bench-keys.py "$(OPTIMIZED)"
 
 bench-archive: optimized $(WEED)
+	$(CARGO) build --release --locked $(PROGRAMS) --example age-archive
 	@scripts/bench-archive.py "$(OPTIMIZED)" "$(WEED)"
 
 bench-http: optimized
