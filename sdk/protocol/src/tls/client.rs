@@ -1,6 +1,7 @@
 //! The client side of TLS.
 
 use std::{
+    io,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -8,10 +9,10 @@ use std::{
 use parking_lot::Mutex;
 use quorate_cluster_config::Address;
 use rustls::{
-    ClientConfig, RootCertStore,
+    ClientConfig, RootCertStore, SupportedProtocolVersion,
     pki_types::{CertificateDer, ServerName},
     sign::SingleCertAndKey,
-    version::TLS13,
+    version::{TLS12, TLS13},
 };
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
@@ -27,6 +28,11 @@ use super::{
 
 /// The client's end of a TLS connection.
 pub type ClientStream<S> = tokio_rustls::client::TlsStream<S>;
+
+type Versions = &'static [&'static SupportedProtocolVersion];
+
+static NODE_VERSIONS: Versions = &[&TLS13];
+static EXTERNAL_VERSIONS: Versions = &[&TLS13, &TLS12];
 
 /// Establishes TLS connections to nodes. Sessions are resumed as long as the trusted CAs do not change.
 #[derive(Debug)]
@@ -46,6 +52,7 @@ struct OwnFiles {
 /// A cached configuration and the inputs it was built from.
 #[derive(Debug)]
 struct Made {
+    versions: Versions,
     authorities: Vec<CertificateDer<'static>>,
     own: Option<NodeCertificate>,
     config: Arc<ClientConfig>,
@@ -80,7 +87,7 @@ impl TlsClient {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let config = self.config().await?;
+        let config = self.config(NODE_VERSIONS).await?;
         let host = address.host();
         // Container host names are not always valid certificate names.
         let name = ServerName::try_from(host.to_owned()).or_else(|_| ServerName::try_from(NODE_NAME));
@@ -91,7 +98,24 @@ impl TlsClient {
         Ok((stream, binding))
     }
 
-    async fn config(&self) -> Result<Arc<ClientConfig>, TlsError> {
+    /// Performs the TLS handshake with a server that is not a node. It also allows TLS 1.2, and has no channel binding.
+    ///
+    /// # Errors
+    /// The error of the stream if that fails, or else one that wraps a [`TlsError`]. The caller sets the deadline.
+    pub async fn connect_external<S>(&self, address: &Address, stream: S) -> io::Result<ClientStream<S>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let config = self.config(EXTERNAL_VERSIONS).await.map_err(io::Error::other)?;
+        let name = ServerName::try_from(address.host().to_owned());
+        let name = name.map_err(|error| io::Error::other(TlsError::Other(error.to_string())))?;
+        TlsConnector::from(config).connect(name, stream).await.map_err(|error| match error.kind() {
+            io::ErrorKind::InvalidData => io::Error::other(TlsError::of_handshake(&error, &self.tls, address.host())),
+            _ => error,
+        })
+    }
+
+    async fn config(&self, versions: Versions) -> Result<Arc<ClientConfig>, TlsError> {
         let (tls, own) = (self.tls.clone(), self.own.clone());
         // Reread the files, so that a renewed CA or certificate needs no restart.
         let read = move || Ok((authorities(&tls)?, own.as_ref().map(OwnFiles::read).transpose()?));
@@ -102,23 +126,24 @@ impl TlsClient {
         let is_own = |made: &Made| {
             made.own.iter().flat_map(NodeCertificate::chain).eq(own.iter().flat_map(NodeCertificate::chain))
         };
-        let is_same = |made: &&Made| made.authorities == authorities && is_own(made);
+        let is_same = |made: &&Made| made.versions == versions && made.authorities == authorities && is_own(made);
         if let Some(made) = last.as_ref().filter(is_same) {
             return Ok(made.config.clone());
         }
-        let config = Arc::new(self.make(&authorities, own.as_ref())?);
-        *last = Some(Made { authorities, own, config: config.clone() });
+        let config = Arc::new(self.make(versions, &authorities, own.as_ref())?);
+        *last = Some(Made { versions, authorities, own, config: config.clone() });
         Ok(config)
     }
 
     fn make(
         &self,
+        versions: Versions,
         authorities: &[CertificateDer<'static>],
         own: Option<&NodeCertificate>,
     ) -> Result<ClientConfig, TlsError> {
         let failed = |error: rustls::Error| TlsError::Other(error.to_string());
         let builder = ClientConfig::builder_with_provider(provider());
-        let builder = builder.with_protocol_versions(&[&TLS13]).map_err(failed)?;
+        let builder = builder.with_protocol_versions(versions).map_err(failed)?;
         let config = match &self.tls.0 {
             Trust::Pinned(fingerprint) => {
                 builder.dangerous().with_custom_certificate_verifier(Arc::new(PolicyVerifier::by(Pinned(*fingerprint))))
