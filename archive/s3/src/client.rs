@@ -1,9 +1,15 @@
 //! The HTTP client of `object_store`: HTTP/1.1 with kept connections. It follows no redirects, and uses no proxy.
 
-use std::{error::Error, path::Path, sync::Arc, time::Duration};
+use std::{
+    error::Error,
+    io::{self, ErrorKind},
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
 
 use async_trait::async_trait;
-use http_body_util::{BodyExt, Limited};
+use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::{
     Uri,
     client::conn::http1::{self, SendRequest},
@@ -12,9 +18,7 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use object_store::{
     ClientOptions,
-    client::{
-        HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpService,
-    },
+    client::{HttpClient, HttpConnector, HttpError, HttpRequest, HttpRequestBody, HttpResponse, HttpService},
 };
 use parking_lot::Mutex;
 use quorate_archive::OBJECT_BYTES_MAX;
@@ -23,85 +27,121 @@ use quorate_protocol::tls::{Tls, TlsClient};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
+    task::JoinSet,
     time::{Instant, timeout},
+};
+
+use crate::{
+    error,
+    stall::{Progress, Timeouts, Watched},
 };
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time for which an idle connection is reused. Servers and load balancers drop them later, at times silently.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(15);
 
-type Failure = Box<dyn Error + Send + Sync>;
-type Connection = SendRequest<HttpRequestBody>;
+#[derive(Debug)]
+struct Connection {
+    sender: SendRequest<HttpRequestBody>,
+    progress: Progress,
+    /// Aborted on drop, or a stalled upload would keep its socket and its body.
+    _driver: JoinSet<hyper::Result<()>>,
+}
+
+impl Connection {
+    async fn new(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, progress: Progress) -> io::Result<Self> {
+        let (sender, driver) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+        Ok(Self { sender, progress, _driver: JoinSet::from_iter([driver]) })
+    }
+}
 
 /// The connections to one server. There are no more than the concurrent requests that the archive allows.
 #[derive(Debug)]
 pub(crate) struct Client {
     tls: Arc<TlsClient>,
+    timeouts: Timeouts,
     idle: Mutex<Vec<(Connection, Instant)>>,
 }
 
 impl Client {
-    pub(crate) fn new(ca_file: Option<&Path>) -> Self {
-        Self { tls: Arc::new(TlsClient::new(ca_file.map_or_else(Tls::system, Tls::ca_file))), idle: Mutex::default() }
+    pub(crate) fn new(ca_file: Option<&Path>, stall_timeout: Duration) -> Self {
+        let tls = Arc::new(TlsClient::new(ca_file.map_or_else(Tls::system, Tls::ca_file)));
+        Self { tls, timeouts: Timeouts::new(stall_timeout), idle: Mutex::default() }
     }
 
-    async fn open(&self, uri: &Uri) -> Result<Connection, Failure> {
-        let is_plain = uri.scheme_str() == Some("http");
-        let port = uri.port_u16().unwrap_or(if is_plain { 80 } else { 443 });
-        let address: Address = format!("{}:{port}", uri.host().unwrap_or_default()).parse()?;
-        let stream = TcpStream::connect(address.to_string()).await?;
-        stream.set_nodelay(true)?;
-        if is_plain {
-            return handshake(stream).await;
+    async fn connection(&self, address: &Address, is_plain: bool) -> io::Result<Connection> {
+        if let Some(connection) = self.reuse().await {
+            return Ok(connection);
         }
-        let secured = self.tls.connect(&address, stream).await;
-        handshake(secured.map_err(|error| format!("{error} (the CA of the endpoint is archive.ca_file)"))?.0).await
+        let stream = TcpStream::connect(address.to_string()).await;
+        let stream = stream.map_err(|why| error::unreachable(ErrorKind::ConnectionRefused, address, why))?;
+        stream.set_nodelay(true).map_err(|why| error::broken(address, &why))?;
+        let progress = Progress::default();
+        let stream = Watched(stream, progress.clone());
+        if is_plain {
+            return Connection::new(stream, progress).await;
+        }
+        let secured = self.tls.connect_external(address, stream).await;
+        Connection::new(secured.map_err(|why| error::of_handshake(address, why))?, progress).await
     }
 
     async fn reuse(&self) -> Option<Connection> {
         loop {
             let (mut connection, since) = self.idle.lock().pop()?;
-            if since.elapsed() < IDLE_TIME_MAX && connection.ready().await.is_ok() {
+            if since.elapsed() < IDLE_TIME_MAX && connection.sender.ready().await.is_ok() {
                 return Some(connection);
             }
         }
     }
-}
 
-async fn handshake(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> Result<Connection, Failure> {
-    let (connection, driver) = http1::handshake(TokioIo::new(stream)).await?;
-    tokio::spawn(driver);
-    Ok(connection)
+    async fn send(&self, mut request: HttpRequest) -> io::Result<HttpResponse> {
+        let (uri, limit, has_body) = (request.uri().clone(), self.timeouts.of(&request), !request.body().is_empty());
+        let is_plain = uri.scheme_str() == Some("http");
+        let port = uri.port_u16().unwrap_or(if is_plain { 80 } else { 443 });
+        let address: Address =
+            format!("{}:{port}", uri.host().unwrap_or_default()).parse().map_err(io::Error::other)?;
+        let host = HeaderValue::from_str(uri.authority().map_or("", |authority| authority.as_str()));
+        request.headers_mut().entry(HOST).or_insert(host.map_err(io::Error::other)?);
+        *request.uri_mut() = uri.path_and_query().cloned().map(Uri::from).unwrap_or_default();
+
+        let connection = timeout(CONNECT_TIMEOUT, self.connection(&address, is_plain)).await;
+        let mut connection =
+            connection.map_err(|_| error::unreachable(ErrorKind::TimedOut, &address, "timed out"))??;
+        let exchange = async {
+            let (head, body) = connection.sender.send_request(request).await?.into_parts();
+            let body = Limited::new(body, OBJECT_BYTES_MAX as usize).collect().await?.to_bytes();
+            Ok::<_, Box<dyn Error + Send + Sync>>(HttpResponse::from_parts(head, body.into()))
+        };
+        let response = tokio::select! {
+            biased;
+            response = exchange => response,
+            () = connection.progress.stalled(limit) => {
+                self.timeouts.extend(uri.path());
+                return Err(io::Error::new(ErrorKind::TimedOut, format!("{address} has not responded for {limit:?}")));
+            }
+        };
+        let response = response.map_err(|why| {
+            if why.is::<LengthLimitError>() { io::Error::other(why) } else { error::broken(&address, &*why) }
+        })?;
+        self.timeouts.reset(uri.path());
+        // A server may reject an upload without reading all of it.
+        if response.status().is_success() || !has_body {
+            self.idle.lock().push((connection, Instant::now()));
+        }
+        Ok(response)
+    }
 }
 
 impl HttpConnector for Client {
     fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(Self { tls: self.tls.clone(), idle: Mutex::default() }))
+        let timeouts = Timeouts::new(self.timeouts.base);
+        Ok(HttpClient::new(Self { tls: self.tls.clone(), timeouts, idle: Mutex::default() }))
     }
 }
 
 #[async_trait]
 impl HttpService for Client {
-    async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let uri = request.uri().clone();
-        let mut connection = match self.reuse().await {
-            Some(connection) => connection,
-            None => {
-                let opened = timeout(CONNECT_TIMEOUT, self.open(&uri)).await.unwrap_or_else(|late| Err(late.into()));
-                opened.map_err(|error| HttpError::new_boxed(HttpErrorKind::Connect, error))?
-            }
-        };
-        let exchange = async {
-            let host = HeaderValue::from_str(uri.authority().map_or("", |authority| authority.as_str()))?;
-            request.headers_mut().entry(HOST).or_insert(host);
-            *request.uri_mut() = uri.path_and_query().cloned().map(Uri::from).unwrap_or_default();
-            let (head, body) = connection.send_request(request).await?.into_parts();
-            let body = Limited::new(body, OBJECT_BYTES_MAX as usize).collect().await?.to_bytes();
-            Ok::<_, Failure>(HttpResponse::from_parts(head, body.into()))
-        };
-        // All requests of the archive are idempotent, so they may be retried.
-        let response = exchange.await.map_err(|error| HttpError::new_boxed(HttpErrorKind::Request, error))?;
-        self.idle.lock().push((connection, Instant::now()));
-        Ok(response)
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        self.send(request).await.map_err(error::wrap)
     }
 }

@@ -10,8 +10,10 @@ use object_store::{
 };
 use tokio::io::AsyncReadExt;
 
-/// The bytes of a credentials file that are read.
-const FILE_BYTES_MAX: u64 = 64 << 10;
+use crate::credentials_file;
+
+const FILE_BYTES_MAX: u64 = 1 << 20;
+const METADATA_ENDPOINT_IPV6: &str = "http://[fd00:ec2::254]";
 
 /// Gives the builder the source that `archive.credentials` names. `variable` reads the environment.
 pub(crate) fn select(
@@ -42,12 +44,37 @@ pub(crate) fn select(
             return Ok(builder.with_credentials(Arc::new(File(path.into()))));
         }
     };
-    let variable = |name| variable(name).filter(|value| !value.is_empty());
+    let variable = |name: &str| variable(name).filter(|value| !value.is_empty());
     if let Some((name, _)) = required.iter().find(|(name, _)| variable(name).is_none()) {
         return Err(format!("archive.credentials is {source}, but the environment variable {name} is not set"));
     }
     let mut values = required.iter().chain(optional).filter_map(|(name, key)| Some((*key, variable(name)?)));
-    values.try_fold(builder, |builder, (key, value)| Ok(builder.with_config(key, printable(key, value)?)))
+    let builder = values.try_fold(builder, |builder, (key, value)| {
+        printable(key, value).map(|value| builder.with_config(key, value))
+    })?;
+    if source == "instance" { select_instance(builder, variable) } else { Ok(builder) }
+}
+
+/// Sets the endpoint of the EC2 metadata service, and keeps a container from using the role of its host by mistake.
+fn select_instance(
+    builder: AmazonS3Builder,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<AmazonS3Builder, String> {
+    let has = |key| builder.get_config_value(&key).is_some();
+    if has(Key::ContainerCredentialsFullUri)
+        && !has(Key::ContainerAuthorizationTokenFile)
+        && !has(Key::ContainerCredentialsRelativeUri)
+    {
+        return Err("AWS_CONTAINER_CREDENTIALS_FULL_URI requires a token file; set \
+            AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE, because AWS_CONTAINER_AUTHORIZATION_TOKEN is not supported"
+            .to_owned());
+    }
+    let mode = variable("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE").unwrap_or_default();
+    Ok(match variable("AWS_EC2_METADATA_SERVICE_ENDPOINT") {
+        Some(endpoint) => builder.with_metadata_endpoint(endpoint.trim().trim_end_matches('/')),
+        None if mode.trim().eq_ignore_ascii_case("IPv6") => builder.with_metadata_endpoint(METADATA_ENDPOINT_IPV6),
+        None => builder,
+    })
 }
 
 /// `object_store` panics if a credential does not fit into an HTTP header.
@@ -68,35 +95,17 @@ impl CredentialProvider for File {
     type Credential = AwsCredential;
 
     async fn get_credential(&self) -> object_store::Result<Arc<AwsCredential>> {
-        let mut text = String::new();
+        let mut bytes = Vec::new();
         let read =
-            async { tokio::fs::File::open(&self.0).await?.take(FILE_BYTES_MAX).read_to_string(&mut text).await }.await;
-        let parsed = read.map_err(|error| error.to_string()).and_then(|_| parse(&text));
+            async { tokio::fs::File::open(&self.0).await?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).await };
+        let parsed = match read.await {
+            Ok(size) if size as u64 > FILE_BYTES_MAX => Err("it exceeds 1 MiB; check archive.credentials".to_owned()),
+            // Comments may have any encoding.
+            Ok(_) => credentials_file::parse(&String::from_utf8_lossy(&bytes)),
+            Err(error) => Err(error.to_string()),
+        };
         parsed
             .map(Arc::new)
             .map_err(|why| Error::Unauthenticated { path: self.0.display().to_string(), source: why.into() })
     }
-}
-
-/// Parses the credentials file of the AWS CLI, of which the default or the only profile counts, or a file of environment
-/// variables.
-pub(crate) fn parse(text: &str) -> Result<AwsCredential, String> {
-    let lines = || text.trim_start_matches('\u{feff}').lines().map(str::trim);
-    let profiles = lines().filter(|line| line.starts_with('[')).count();
-    let before = lines().position(|line| line == "[default]" || line.starts_with('[') && profiles == 1);
-    let value = |key: Key| {
-        let profile = lines().skip(before.map_or(0, |at| at + 1)).take_while(|line| !line.starts_with('['));
-        let mut pairs = profile.filter_map(|line| line.trim_start_matches("export ").split_once('='));
-        let (_, value) = pairs.find(|(name, _)| name.trim().eq_ignore_ascii_case(key.as_ref()))?;
-        Some(printable(key, value.trim().trim_matches(['"', '\'']).to_owned()))
-            .filter(|value| value.as_deref() != Ok(""))
-    };
-    let required = |key: Key| {
-        value(key).unwrap_or_else(|| Err(format!("the file has no {} in its default profile", key.as_ref())))
-    };
-    Ok(AwsCredential {
-        key_id: required(Key::AccessKeyId)?,
-        secret_key: required(Key::SecretAccessKey)?,
-        token: value(Key::Token).transpose()?,
-    })
 }

@@ -1,15 +1,22 @@
 //! The [`Store`] for S3-compatible buckets. This is the only crate that uses `object_store`.
+//!
+//! It does not retry: the archive does, depending on the kind of the error.
 
 mod client;
 mod credentials;
+mod credentials_file;
+mod error;
+mod response;
+mod stall;
+mod upload;
 
-use std::{io, ops::Range, time::Duration};
+use std::{collections::BTreeSet, io, ops::Range};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use object_store::{
-    Error, ObjectStoreExt, RetryConfig,
-    aws::{AmazonS3, AmazonS3Builder},
+    ObjectStoreExt, RetryConfig,
+    aws::AmazonS3Builder,
     client::HttpConnector,
     list::{PaginatedListOptions, PaginatedListStore},
     path::Path,
@@ -17,17 +24,16 @@ use object_store::{
 use quorate_archive::Store;
 use quorate_cluster_config::ArchiveConfig;
 
-/// The retries of one request. Rounds and readers repeat what still fails.
-const RETRIES_MAX: usize = 3;
-const RETRY_TIME_MAX: Duration = Duration::from_secs(10);
-/// The length to which an error of the server is shortened, in characters.
-const ERROR_CHARS_MAX: usize = 600;
+use crate::{
+    response::{Checked, IsTruncated},
+    upload::Clients,
+};
 
 /// The objects under one path of a bucket.
 #[derive(Debug)]
 pub struct Bucket {
     /// An error is reported by each request, so that it does not keep the node from starting.
-    client: Result<AmazonS3, String>,
+    clients: Result<Clients, String>,
     prefix: String,
 }
 
@@ -35,7 +41,8 @@ impl Bucket {
     /// Prepares the requests to `s3://BUCKET/PATH`, without making one.
     #[must_use]
     pub fn new(config: &ArchiveConfig, url: &str) -> Self {
-        Self::with(config, url, client::Client::new(config.ca_file.as_deref()), |name| std::env::var(name).ok())
+        let client = client::Client::new(config.ca_file.as_deref(), stall::TIMEOUT);
+        Self::with(config, url, client, |name| std::env::var(name).ok())
     }
 
     fn with(
@@ -46,27 +53,26 @@ impl Bucket {
     ) -> Self {
         let url = url.trim_start_matches("s3://");
         let (bucket, prefix) = url.split_once('/').unwrap_or((url, ""));
-        let retry = RetryConfig { max_retries: RETRIES_MAX, retry_timeout: RETRY_TIME_MAX, ..RetryConfig::default() };
         let builder = AmazonS3Builder::new()
             .with_bucket_name(bucket)
             .with_region(&config.region)
-            .with_http_connector(connector)
-            .with_retry(retry)
+            .with_http_connector(Checked(connector))
+            .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
             .with_disable_bulk_delete(true)
-            // Objects have their own hashes, and this one would be computed on an async worker thread.
+            // The signature covers the checksum instead.
             .with_unsigned_payload(true);
         let builder = match &config.endpoint {
             Some(endpoint) => builder.with_endpoint(endpoint).with_allow_http(endpoint.starts_with("http://")),
             // The certificate of AWS does not cover a host name with further dots.
             None => builder.with_virtual_hosted_style_request(!bucket.contains('.')),
         };
-        let client = credentials::select(builder, config.credentials.as_deref(), variable)
-            .and_then(|builder| builder.build().map_err(|error| error.to_string()));
-        Self { client, prefix: prefix.to_owned() }
+        let clients = credentials::select(builder, config.credentials.as_deref(), variable)
+            .and_then(|builder| Clients::new(builder).map_err(|error| error.to_string()));
+        Self { clients, prefix: prefix.to_owned() }
     }
 
-    fn client(&self) -> io::Result<&AmazonS3> {
-        self.client.as_ref().map_err(|why| io::Error::new(io::ErrorKind::PermissionDenied, why.clone()))
+    fn clients(&self) -> io::Result<&Clients> {
+        self.clients.as_ref().map_err(|why| io::Error::new(io::ErrorKind::PermissionDenied, why.clone()))
     }
 
     fn path(&self, name: &str) -> io::Result<Path> {
@@ -74,65 +80,75 @@ impl Bucket {
     }
 }
 
-/// Returns the error as one line.
-fn failure(error: Error) -> io::Error {
-    let text = error.to_string().split_whitespace().collect::<Vec<_>>().join(" ");
-    // Listings report the status only as text.
-    let is_denied = matches!(error, Error::PermissionDenied { .. } | Error::Unauthenticated { .. })
-        || text.contains("403 Forbidden");
-    let between = |tag: &str| Some(text.split_once(&format!("<{tag}>"))?.1.split_once(&format!("</{tag}>"))?.0);
-    let reason = between("Code").map(|code| format!("{code}: {}", between("Message").unwrap_or_default()));
-    let reason: String = reason.as_ref().unwrap_or(&text).chars().take(ERROR_CHARS_MAX).collect();
-    io::Error::new(if is_denied { io::ErrorKind::PermissionDenied } else { io::ErrorKind::Other }, reason)
-}
-
 impl Store for Bucket {
     fn put(&self, name: String, data: Bytes) -> BoxFuture<'_, io::Result<()>> {
-        Box::pin(async move { self.client()?.put(&self.path(&name)?, data.into()).await.map(drop).map_err(failure) })
+        Box::pin(async move { self.clients()?.put(self.path(&name)?, data).await })
     }
 
     fn get(&self, name: String, range: Option<Range<u64>>) -> BoxFuture<'_, io::Result<Option<Bytes>>> {
         Box::pin(async move {
-            let (client, path) = (self.client()?, self.path(&name)?);
+            let (client, path) = (&self.clients()?.standard, self.path(&name)?);
             let read = match range {
                 Some(range) => client.get_range(&path, range).await,
                 None => async { client.get(&path).await?.bytes().await }.await,
             };
-            match read {
-                Ok(data) => Ok(Some(data)),
-                Err(error @ Error::NotFound { .. }) if !error.to_string().contains("NoSuchBucket") => Ok(None),
+            match read.map_err(error::extract) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
                 // The object ends before the range.
-                Err(error) if error.to_string().contains("416 Range Not Satisfiable") => Ok(Some(Bytes::new())),
-                Err(error) => Err(failure(error)),
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(Some(Bytes::new())),
+                read => read.map(Some),
             }
         })
     }
 
     fn list(&self, directory: String, after: String) -> BoxFuture<'_, io::Result<Vec<String>>> {
         Box::pin(async move {
-            let prefix = Some(format!("{}/", self.path(&directory)?)).filter(|prefix| prefix != "/");
-            let offset = (!after.is_empty()).then(|| format!("{}{after}", prefix.as_deref().unwrap_or_default()));
-            let mut options =
-                PaginatedListOptions { offset, delimiter: Some("/".into()), ..PaginatedListOptions::default() };
-            let mut names = Vec::new();
-            loop {
-                let page = self.client()?.list_paginated(prefix.as_deref(), options.clone()).await.map_err(failure)?;
-                let paths =
-                    page.result.objects.iter().map(|object| &object.location).chain(&page.result.common_prefixes);
-                names.extend(paths.filter_map(Path::filename).map(str::to_owned));
-                options.page_token = page.page_token;
-                if options.page_token.is_none() {
+            let (mut names, mut seen, mut token) = (Vec::new(), BTreeSet::new(), None);
+            while seen.insert(token.clone()) {
+                let (page, next) = self.list_page(directory.clone(), after.clone(), token).await?;
+                names.extend(page);
+                if next.is_none() {
                     return Ok(names);
                 }
+                token = next;
+            }
+            Err(io::Error::other("the server repeats a continuation token; it must support ListObjectsV2"))
+        })
+    }
+
+    fn list_page(
+        &self,
+        directory: String,
+        after: String,
+        token: Option<String>,
+    ) -> BoxFuture<'_, io::Result<(Vec<String>, Option<String>)>> {
+        Box::pin(async move {
+            let (client, directory) = (&self.clients()?.standard, self.path(&directory)?);
+            let prefix = Some(format!("{directory}/")).filter(|prefix| prefix != "/");
+            let offset = (!after.is_empty()).then(|| format!("{}{after}", prefix.as_deref().unwrap_or_default()));
+            let options =
+                PaginatedListOptions { offset, delimiter: Some("/".into()), page_token: token, ..Default::default() };
+            let page = client.list_paginated(prefix.as_deref(), options).await.map_err(error::extract)?;
+            // Some tools create an empty object for the directory itself.
+            let objects = page.result.objects.iter().map(|object| &object.location).filter(|path| **path != directory);
+            let paths = objects.chain(&page.result.common_prefixes);
+            let mut names: Vec<_> = paths.filter_map(Path::filename).map(str::to_owned).collect();
+            names.sort_unstable();
+            match (page.result.extensions.get(), page.page_token.filter(|token| !token.trim().is_empty())) {
+                (Some(IsTruncated(true)), None) => Err(io::Error::other(
+                    "a truncated listing has no continuation token; the server must support ListObjectsV2",
+                )),
+                (Some(IsTruncated(false)), _) => Ok((names, None)),
+                (_, token) => Ok((names, token)),
             }
         })
     }
 
     fn delete(&self, name: String) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(async move {
-            match self.client()?.delete(&self.path(&name)?).await {
-                Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
-                Err(error) => Err(failure(error)),
+            match self.clients()?.standard.delete(&self.path(&name)?).await.map_err(error::extract) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+                result => result,
             }
         })
     }

@@ -1,17 +1,16 @@
-//! Tests with a connector that opens no socket. `make s3` tests a real server.
-
-#![expect(clippy::unwrap_used, reason = "tests")]
+//! The sources of credentials. These tests open no socket.
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use object_store::{
     ClientOptions,
+    aws::AmazonS3ConfigKey,
     client::{HttpClient, HttpError, HttpRequest, HttpResponse, HttpService},
 };
 use parking_lot::Mutex;
 
-use super::*;
+use crate::*;
 
 /// Records the host and the authorization of each request, and denies it.
 #[derive(Clone, Debug, Default)]
@@ -76,11 +75,56 @@ fn credentials_files_are_read_as_people_write_them() {
         "[other]\naws_access_key_id=no\naws_session_token=no\n[default]\naws_secret_access_key=a/b=\naws_access_key_id=id",
         "# backups\n[backup]\naws_access_key_id=id\naws_secret_access_key=a/b=",
         "export AWS_ACCESS_KEY_ID='id'\nAWS_SECRET_ACCESS_KEY=\"a/b=\"\nAWS_SESSION_TOKEN=\n",
+        "[a]\naws_access_key_id=no\n[ default ] ; main\naws_access_key_id: id ; new\naws_secret_access_key: 'a/b='",
+        "[profile a]\n[profile default]\n;aws_access_key_id=no\naws_access_key_id=id\naws_secret_access_key=a/b=",
+        "export\tAWS_ACCESS_KEY_ID=\"id\"; # it's new\r\nAWS_SECRET_ACCESS_KEY=a/b= # x\r\nAWS_SESSION_TOKEN= # none",
+        "[ -f x ] && . x\n#AWS_ACCESS_KEY_ID=no\nAWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=a/b=",
+        "aws_access_key_id = id\naws_access_key_id = id\naws_secret_access_key = a/b=",
     ] {
-        let found = credentials::parse(text).unwrap();
+        let found = credentials_file::parse(text).unwrap();
         assert_eq!((found.key_id.as_str(), found.secret_key.as_str(), found.token), ("id", "a/b=", None), "{text}");
     }
-    let ambiguous =
-        "[a]\naws_access_key_id=1\naws_secret_access_key=1\n[b]\naws_access_key_id=2\naws_secret_access_key=2";
-    assert!(credentials::parse(ambiguous).unwrap_err().contains("default profile"));
+}
+
+#[test]
+fn punctuation_in_a_secret_is_literal() {
+    for header in ["", "[default]"] {
+        for secret in ["a#b", "#ab", "a;b", "pa$$word", "$ecret", "a:b=c", "a'b", "a\\b", "'${A};'"] {
+            let text = format!("{header}\naws_access_key_id=id\naws_secret_access_key={secret}");
+            assert_eq!(credentials_file::parse(&text).unwrap().secret_key, secret.trim_matches('\''));
+        }
+    }
+}
+
+#[test]
+fn ambiguous_files_are_rejected_without_quoting_them() {
+    for (text, reason) in [
+        ("[a]\naws_access_key_id=HUNTER\n[b]\naws_access_key_id=2", "no default profile"),
+        ("[default]\naws_access_key_id=HUNTER\n[b]\naws_secret_access_key=2", "no aws_secret_access_key"),
+        ("[default]\naws_access_key_id=HUNTER\n[default]\naws_access_key_id=2", "line 4 already"),
+        ("AWS_ACCESS_KEY_ID=HUNTER1\nAWS_ACCESS_KEY_ID=HUNTER2", "line 2 already"),
+        ("AWS_ACCESS_KEY_ID=\"HUNTER", "closing quote"),
+        ("AWS_ACCESS_KEY_ID='id'; AWS_SECRET_ACCESS_KEY=HUNTER", "more text"),
+        ("AWS_ACCESS_KEY_ID=HUNTER;", "shell syntax"),
+        ("AWS_ACCESS_KEY_ID=$HUNTER", "variable"),
+        ("AWS_ACCESS_KEY_ID=\"${HUNTER}\"", "variable"),
+        ("AWS_ACCESS_KEY_ID=\u{201c}HUNTER\u{201d}", "not ASCII"),
+        ("A\0W\0S\0", "UTF-8"),
+        ("HUNTER", "AWS_ACCESS_KEY_ID"),
+    ] {
+        let error = credentials_file::parse(text).unwrap_err();
+        assert!(error.contains(reason) && !error.contains("HUNTER"), "{text}: {error}");
+    }
+}
+
+#[test]
+fn the_environment_selects_the_service_of_the_instance_source() {
+    let endpoint = |known: &str, value: &str| {
+        let variable = |name: &str| (name == known).then(|| value.to_owned());
+        credentials::select(AmazonS3Builder::new(), Some("instance"), variable)
+            .map(|builder| builder.get_config_value(&AmazonS3ConfigKey::MetadataEndpoint).unwrap_or_default())
+    };
+    assert_eq!(endpoint("AWS_EC2_METADATA_SERVICE_ENDPOINT", "http://[::1]/").unwrap(), "http://[::1]");
+    assert!(endpoint("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE", "ipv6").unwrap().starts_with("http://["));
+    assert!(endpoint("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://agent.example").unwrap_err().contains("token file"));
 }
