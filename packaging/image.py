@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Makes the container image of a node from nothing but its programs and the libraries that they need: no shell, no package manager.
+"""Makes the container image of a node from nothing but its programs, their libraries and CA certificates: no shell, no package manager.
 
     packaging/image.py TREE VERSION ARCHIVE
 
@@ -53,6 +53,14 @@ CONFIG = {
 }
 
 
+def authorities() -> bytes:
+    """Mozilla's CA certificates. The bundle in /etc/ssl would include the private CAs of the build machine."""
+    paths = sorted(Path("/usr/share/ca-certificates/mozilla").glob("*.crt"))
+    if not paths:
+        sys.exit("cannot build the image: this machine has no public CA certificates; install the package ca-certificates")
+    return b"".join(path.read_bytes().rstrip() + b"\n" for path in paths)
+
+
 def files(tree: Path) -> dict[str, bytes]:
     """All files of the image by their paths, and their contents."""
     programs = [tree / "bin" / name for name in ("quorate", "quorate-node")]
@@ -60,8 +68,10 @@ def files(tree: Path) -> dict[str, bytes]:
     # The loader and the libraries stay where the programs look for them.
     needed = subprocess.run(["ldd", *programs], check=True, capture_output=True, text=True).stdout
     found |= {library.lstrip("/"): Path(library).read_bytes() for library in re.findall(r"/\S+\.so\S*", needed)}
+    found["etc/ssl/certs/ca-certificates.crt"] = authorities()
     licences = {name: tree / "share/doc/quorate" / name for name in ("LICENSE", "licences.txt")}
     licences["glibc.txt"] = Path("/usr/share/doc/libc6/copyright")
+    licences["ca-certificates.txt"] = Path("/usr/share/doc/ca-certificates/copyright")
     found |= {f"usr/share/doc/quorate/{name}": path.read_bytes() for name, path in licences.items()}
     return found | {path: text.encode() for path, text in ACCOUNTS.items()}
 

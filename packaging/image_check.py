@@ -5,6 +5,7 @@
 """
 
 import json
+import ssl
 import sys
 
 from containers import Container, Host, curl, said, until
@@ -17,6 +18,7 @@ def main() -> None:
     host = Host(sys.argv[1])
     # Podman ignores the health check of an image that has the media types of OCI.
     assert "vnd.docker." in json.loads((host.work / "index.json").read_bytes())["manifests"][0]["mediaType"]
+    assert ssl.create_default_context(cafile=f"{host.image}/etc/ssl/certs/ca-certificates.crt").get_ca_certs()
     node = Container(host, ["quorate"], {}, {DATA_DIR: host.volume("quorate", DATA_DIR)})
     node.publish("127.0.0.1:7101:7101")
     node.publish("127.0.0.1:7301:7301")
