@@ -100,8 +100,18 @@ async fn requests_do_not_grow_with_the_number_of_points() {
     let newest = archive.snapshot(archive.newest(|_| true, |_| true).await.unwrap().unwrap(), |_| true).await.unwrap();
     archive.pieces(newest.pieces.into_values().flatten().collect()).await.unwrap();
     assert!(archives.traffic(Operation::Get).requests < 100, "{:?}", archives.traffic(Operation::Get));
+    // Summaries and full points have the same period, but not the same phase.
+    let full = source.directory.join("summaries").join(newest.full.text());
+    let is_summarized = async || {
+        source
+            .objects("summaries")
+            .pop()
+            .filter(|last| *last >= full && last.extension().is_none())
+            .ok_or(String::new())
+    };
+    until("a summary covers the full point", 7 * WITHIN, is_summarized).await;
     assert_eq!(archive.point_with(&first.hash).await.unwrap().unwrap().time_ms, first.time_ms);
-    assert!(archives.traffic(Operation::Get).requests < 400, "{:?}", archives.traffic(Operation::Get));
+    assert!(archives.traffic(Operation::Get).requests < 200, "{:?}", archives.traffic(Operation::Get));
 
     assert_eq!(source.restore_topic("orders", "copy", None).await, read(&source.client, "orders").await);
     assert_eq!(source.restore_topic("deleted", "by-time", Some(first.time_ms)).await.len(), 3);
