@@ -160,7 +160,10 @@ pub(super) async fn respond(
     let limit = options.limit.unwrap_or(RECORDS_DEFAULT);
     let deadline = Instant::now() + options.wait;
     let gap_problem = |gap: read::Gap| gap.problem(cursor.clone(), |next| next_url(&parts.uri, next));
-    let tags = if let Some(key) = &key { Tags::of_key(&caller.client, &info, key).await? } else { Tags::default() };
+    let tags = match &key {
+        Some(key) if cursor.history != 0 => Tags::of_key(&caller.client, &info, key).await?,
+        _ => Tags::default(),
+    };
     let version = match &key {
         Some(key) => Some(keys::version(&caller.client, &info, key).await?).filter(|version| version.is_indexed),
         None => None,
