@@ -93,15 +93,16 @@ impl ArchiveService {
         turn: u64,
     ) -> Result<Inventory, ArchiveError> {
         let missing = self.progress.lock().missing_point;
-        if let Some(point) = missing
-            && (archive.check_point(point).await.is_ok() || archive.horizon().await? > point.round)
-        {
-            if archive.horizon().await? <= point.round {
+        if let Some(point) = missing {
+            let is_back = archive.check_point(point).await.is_ok();
+            if is_back {
                 archive.forget_summaries(point.round).await?;
             }
-            let mut progress = self.progress.lock();
-            progress.missing_point = None;
-            progress.set_damage(Finder::Round, None);
+            if is_back || archive.horizon().await? > point.round {
+                let mut progress = self.progress.lock();
+                progress.missing_point = None;
+                progress.set_damage(Finder::Round, None);
+            }
         }
         let stored = archive.snapshot(newest, |_| true).await?;
         let mut inventory =
