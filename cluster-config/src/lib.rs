@@ -61,7 +61,7 @@ pub use node::{
     PEER_PORT_DEFAULT, RaftConfig, RetentionConfig, TlsConfig,
 };
 pub use node_key::NodeKey;
-pub use timeline::Timeline;
+pub use timeline::{Timeline, Version};
 pub use topic::TopicConfig;
 pub use topic_name::{DEFAULT_STREAM, SYSTEM_STREAM, TopicName, TopicNameError};
 pub use topic_options::{CompactionPolicy, TopicOptionChanges, TopicOptions};

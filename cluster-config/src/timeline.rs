@@ -1,6 +1,6 @@
 //! The histories of a topic. After a restore or an unsafe recovery, new records get the offsets of lost ones.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
@@ -32,7 +32,42 @@ impl Fork {
     }
 }
 
+/// An offset, with the history to which it belongs. Its text is `41`, or `41~9f3a` if a lost history may have used that
+/// offset too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Version {
+    /// The offset.
+    pub offset: u64,
+    /// The ID of its history in the topic's [`Timeline`].
+    pub history: u64,
+}
+
+impl fmt::Display for Version {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self { offset, history: 0 } => write!(formatter, "{offset}"),
+            Self { offset, history } => write!(formatter, "{offset}~{history:x}"),
+        }
+    }
+}
+
+impl FromStr for Version {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (offset, history) = text.split_once('~').unwrap_or((text, "0"));
+        let parsed = offset.parse().ok().zip(u64::from_str_radix(history, 16).ok());
+        parsed.map(|(offset, history)| Self { offset, history }).ok_or("expected a version such as 41 or 41~9f3a")
+    }
+}
+
 impl Timeline {
+    /// Returns the version of the record that is now at an offset.
+    #[must_use]
+    pub fn version(&self, partition: PartitionIndex, offset: u64) -> Version {
+        Version { offset, history: self.origin(partition, offset.saturating_add(1)) }
+    }
+
     /// The ID of the current history.
     #[must_use]
     pub fn id(&self) -> u64 {

@@ -113,8 +113,8 @@ impl Client {
     /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time.
     pub async fn timeline(&self, topic: &TopicInfo) -> Result<Timeline, Error> {
         let call = self.call(format!("read the timeline of topic {}", topic.name)).about(Place::of_topic(&topic.name));
-        let min_metadata_index = self.router().topology().metadata_index().max(topic.created_at);
-        let request = TopicOptionsRequest { topic: topic.id, min_metadata_index };
+        let (router, metadata_index) = (self.router(), self.router().topology().metadata_index());
+        let request = TopicOptionsRequest { topic: topic.id, min_metadata_index: metadata_index.max(topic.created_at) };
         // No topic has a timeline while an older node is in the cluster.
         let ask = |api: NodeApi, context| async move {
             if api.version < RESTORE_PLANS_SINCE {
@@ -123,6 +123,8 @@ impl Client {
                 api.timeline(context, request).await
             }
         };
-        self.router().call_any(call, ask).await
+        let timeline =
+            router.recent_timelines.get_or_fetch(&topic.id, metadata_index, router.call_any(call, ask)).await?;
+        Ok(Timeline::clone(&timeline))
     }
 }

@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, ops::Range, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use quorate_cluster_config::{PartitionId, PartitionIndex, TopicName};
+use quorate_cluster_config::{PartitionId, PartitionIndex, TopicName, Version};
 use quorate_protocol::{ApiError, CompactedRange, ErrorCode, KEY_STREAMS_SINCE, KeyIndexInfo, KeyRequest, TopicInfo};
 use quorate_record::{Record, partition_of_key};
 use tarpc::client::RpcError;
@@ -31,7 +31,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// # async fn example(client: quorate::Client, orders: quorate::TopicName) -> Result<(), quorate::Error> {
 /// let order = client.key(&orders, "order-17");
 /// let history = order.read().await?;
-/// order.append([quorate::Record::new("paid", 0)]).if_last(history.last_offset()).await?;
+/// order.append([quorate::Record::new("paid", 0)]).if_version(history.version()).await?;
 /// # Ok(()) }
 /// ```
 ///
@@ -58,15 +58,21 @@ pub struct KeyHistory {
     pub next_offset: u64,
     /// False if the topic has no key index, so that its partition was scanned.
     pub is_indexed: bool,
-    last_offset: Option<u64>,
+    version: Option<Version>,
 }
 
 impl KeyHistory {
-    /// Returns the version of the key for [`Append::if_last`]: the offset of its last record, or `None` if it has none.
+    /// Returns the version of the key for [`Append::if_version`]: that of its last record, or `None` if it has none.
     /// With an index, that record may precede the offset at which the read began.
     #[must_use]
+    pub fn version(&self) -> Option<Version> {
+        self.version
+    }
+
+    /// Returns the offset of the [`version`](Self::version), for [`Append::if_last`].
+    #[must_use]
     pub fn last_offset(&self) -> Option<u64> {
-        self.last_offset
+        self.version.map(|version| version.offset)
     }
 }
 
@@ -171,7 +177,7 @@ impl KeyStream {
         KeyFollower { stream: self.clone(), topic: None, next_offset: offset, fetched: VecDeque::new() }
     }
 
-    /// Appends records atomically. Those without a key get this one. Add a condition with [`Append::if_last`] or
+    /// Appends records atomically. Those without a key get this one. Add a condition with [`Append::if_version`] or
     /// [`Append::if_new`].
     ///
     /// # Errors
@@ -208,6 +214,8 @@ impl KeyStream {
 
     async fn read_all(&self, offset: u64, only_last: bool) -> Result<KeyHistory, Error> {
         let topic = self.client.topic(&self.topic).await?;
+        // Before the records, so that a lost one never counts as part of a later history.
+        let timeline = self.client.timeline(&topic).await?;
         let mut history = KeyHistory { next_offset: offset, ..KeyHistory::default() };
         loop {
             let page = self.request(&topic, history.next_offset, only_last, PAGE_BYTES, Duration::ZERO).await?;
@@ -218,8 +226,9 @@ impl KeyStream {
             }
             (history.next_offset, history.is_indexed) = (next_offset, page.is_indexed);
             if page.is_complete && next_offset == page.raw.next_offset {
-                history.last_offset =
+                let last_offset =
                     page.last_offset.or(history.records.last().map(|last| last.offset).filter(|_| !page.is_indexed));
+                history.version = last_offset.map(|offset| timeline.version(page.raw.partition, offset));
                 return Ok(history);
             }
         }

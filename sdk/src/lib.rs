@@ -61,7 +61,7 @@ pub use quorate_cluster_config::{
     ANONYMOUS, Address, AddressError, ClientKey, ClusterId, ClusterRight, Grant, GrantError, GroupRight, LoginName,
     LoginNameError, Name, NameError, NamePattern, NodeId, PASSWORD, PartitionId, PartitionIndex, PatternError,
     ProducerId, Quota, QuotaKind, QuotaOf, ReplicaId, Timeline, TopicConfig, TopicId, TopicName, TopicNameError,
-    TopicOptionChanges, TopicOptions, TopicPattern, TopicRight, TransactionalId, TransactionalIdError, limits,
+    TopicOptionChanges, TopicOptions, TopicPattern, TopicRight, TransactionalId, TransactionalIdError, Version, limits,
     topic_options,
 };
 pub use quorate_protocol::scram::{Secret, SecretError};

@@ -3,23 +3,26 @@
 use std::{ffi::OsString, os::unix::ffi::OsStrExt};
 
 use clap::Args;
+use serde::Serialize;
 
 use super::consume::{RecordWriter, warn_of_scan};
 use crate::args::TopicArg;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::format::RecordFormat;
+use crate::output::View;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The result reflects all records that were acknowledged before the command started. If the key has no record, or its \
 last record is a tombstone, the exit code is 1. In a topic without --index-keys, the key's whole partition is read.
 
-The formats are those of `quorate consume`. %o prints the offset, which a conditional append expects.
+The formats are those of `quorate consume`. For a conditional append, get the version of the key before you read its records.
 
 Examples:
   quorate get orders order-17
-  quorate get orders order-17 --format '%o %v\\n'")]
+  quorate get orders order-17 --format '%o %v\\n'
+  quorate get orders order-17 --key-version")]
 pub(crate) struct GetArgs {
     #[command(flatten)]
     topic: TopicArg,
@@ -29,6 +32,20 @@ pub(crate) struct GetArgs {
     /// Output format of the record [default: '%v\n'; with --output json: json]
     #[arg(long, value_name = "FORMAT|json|csv")]
     format: Option<RecordFormat>,
+    /// Print the version for `quorate produce --if-version` instead, also that of a tombstone
+    #[arg(long, conflicts_with = "format")]
+    key_version: bool,
+}
+
+#[derive(Serialize)]
+struct VersionView {
+    version: String,
+}
+
+impl View for VersionView {
+    fn text(&self) -> String {
+        self.version.clone()
+    }
 }
 
 pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), Failure> {
@@ -37,6 +54,9 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), Failure>
     let history = context.connect().await?.key(topic, args.key.as_bytes().to_vec()).read_last().await?;
     if !history.is_indexed {
         warn_of_scan(topic);
+    }
+    if let Some(version) = history.version().filter(|_| args.key_version) {
+        return context.show(&VersionView { version: version.to_string() });
     }
     let Some(last) = history.records.last().filter(|last| last.record.value.is_some()) else {
         let why = history.last_offset().map_or_else(

@@ -14,7 +14,10 @@ fn a_key_is_read_and_appended_to_on_a_condition() {
     assert!(run(&local, "produce orders --key a --if-new", "placed").1.ends_with("the last offset of the key is 0\n"));
     run(&local, "produce orders --key b", "other");
     run(&local, "produce orders --key a --if-last-offset 0", "paid\nsent");
+    assert_eq!(run(&local, "get orders a --key-version", "").0, "3\n");
     for (line, why) in [
+        ("produce orders --key a --if-version 0", "has its last record at offset 3"),
+        ("produce orders --key a --if-version 3~f", "a restore or a recovery has lost"),
         ("produce orders --key a --if-new --output json", "\"code\":\"EndOffsetMismatch\""),
         ("produce orders --key a --if-last-offset 0", "has its last record at offset 3"),
         ("produce orders --key-separator : --if-new", "several keys"),

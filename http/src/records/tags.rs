@@ -10,7 +10,7 @@ use axum::{
     },
     response::{IntoResponse, Response},
 };
-use quorate::{Client, PartitionIndex, Timeline, TopicInfo, partition_of_key};
+use quorate::{Client, PartitionIndex, Timeline, TopicInfo, Version, partition_of_key};
 
 use crate::{conditions, problem::Problem};
 
@@ -53,7 +53,7 @@ impl Tags {
                 continue;
             }
             let convert = |tag: &str| match parse(tag) {
-                Some((offset, history)) => self.is_valid(offset, history).then(|| format!("\"{offset}\"")),
+                Some(Version { offset, history }) => self.is_valid(offset, history).then(|| format!("\"{offset}\"")),
                 None => Some(tag.to_owned()),
             };
             let list: Vec<_> = lines.join(",").split(',').filter_map(convert).collect();
@@ -73,13 +73,13 @@ impl Tags {
     /// Adds the history to the tag of a response, if its offset is ambiguous.
     pub(super) fn issue(&self, response: impl IntoResponse) -> Response {
         let mut response = response.into_response();
-        if let Some((offset, _)) = response.headers().get(ETAG).and_then(|tag| parse(tag.to_str().ok()?)) {
+        if let Some(Version { offset, .. }) = response.headers().get(ETAG).and_then(|tag| parse(tag.to_str().ok()?)) {
             let history = match self.partitions[..] {
                 [only] => self.timeline.origin(only, offset.saturating_add(self.is_of_record.into())),
                 _ => self.timeline.id(),
             };
             if history != 0
-                && let Ok(tag) = HeaderValue::try_from(format!("\"{offset}~{history:x}\""))
+                && let Ok(tag) = HeaderValue::try_from(format!("\"{}\"", Version { offset, history }))
             {
                 response.headers_mut().insert(ETAG, tag);
             }
@@ -88,9 +88,7 @@ impl Tags {
     }
 }
 
-/// Returns the offset and the history of a quoted tag.
-fn parse(tag: &str) -> Option<(u64, u64)> {
-    let tag = tag.trim().strip_prefix('"')?.strip_suffix('"')?;
-    let (offset, history) = tag.split_once('~').unwrap_or((tag, "0"));
-    Some((offset.parse().ok()?, u64::from_str_radix(history, 16).ok()?))
+/// Parses a quoted tag.
+fn parse(tag: &str) -> Option<Version> {
+    tag.trim().strip_prefix('"')?.strip_suffix('"')?.parse().ok()
 }

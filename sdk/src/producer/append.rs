@@ -7,7 +7,7 @@ use std::{
 
 use bytes::Bytes;
 use quorate_cluster_config::{
-    PartitionId, PartitionIndex, TopicName, TopicOptions,
+    PartitionId, PartitionIndex, TopicName, TopicOptions, Version,
     limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX},
 };
 use quorate_protocol::{
@@ -50,6 +50,8 @@ pub struct Append {
     key: Option<Bytes>,
     /// The expected offset of the key's last record, if the append has a condition on its key.
     expected_last_offset: Option<Option<u64>>,
+    /// The history to which that offset must belong.
+    expected_history: Option<u64>,
 }
 
 /// The result of a successful append. The records are durable on a majority of replicas.
@@ -78,6 +80,7 @@ impl Append {
             idempotency_key,
             key: None,
             expected_last_offset: None,
+            expected_history: None,
         }
     }
 
@@ -116,8 +119,15 @@ impl Append {
     /// If several writers expect the same offset, only one succeeds. The others fail with
     /// [`ErrorCode::EndOffsetMismatch`], and have appended nothing. A retry after a lost response is never such a conflict.
     pub fn if_last(mut self, offset: impl Into<Option<u64>>) -> Self {
-        self.expected_last_offset = Some(offset.into());
+        (self.expected_last_offset, self.expected_history) = (Some(offset.into()), None);
         self
+    }
+
+    /// Like [`if_last`](Self::if_last), but it is also a conflict if a restore or an unsafe recovery has lost the record with
+    /// this version. Another record of the key may then have its offset.
+    pub fn if_version(self, version: impl Into<Option<Version>>) -> Self {
+        let (offset, expected_history) = version.into().map(|version| (version.offset, version.history)).unzip();
+        Self { expected_history, ..self.if_last(offset) }
     }
 
     /// The same as [`if_last(None)`](Self::if_last): the key must have no retained record.
@@ -211,6 +221,15 @@ impl Append {
 
     async fn send_to(&self, topic: &TopicInfo, batch: BatchBuilder, deadline: Instant) -> Result<Appended, Error> {
         let partition = self.choose_partition(topic)?;
+        if let Some((offset, history)) = self.expected_last_offset.flatten().zip(self.expected_history)
+            && !self.client.timeline(topic).await?.contains(history, partition, offset.saturating_add(1))
+        {
+            let version = Version { offset, history };
+            let message = format!(
+                "version {version} is from a history that a restore or a recovery has lost; read the key again"
+            );
+            return Err(self.refused(ErrorCode::EndOffsetMismatch, message));
+        }
         let place = PartitionId { topic: topic.id, index: partition };
         let answer = match &self.idempotency_key {
             Some(key) => {

@@ -2,7 +2,7 @@
 
 mod attempts;
 mod parking;
-mod recent_topics;
+mod recent;
 mod refresh;
 mod replicas;
 mod router;

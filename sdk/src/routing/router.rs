@@ -8,13 +8,14 @@ use std::{
 
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use quorate_cluster_config::{
-    Address, NodeId, PartitionId, PartitionIndex, TopicId, limits::REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX,
+    Address, NodeId, PartitionId, PartitionIndex, Timeline, TopicId, TopicName,
+    limits::REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX,
 };
-use quorate_protocol::{ApiError, ErrorCode};
+use quorate_protocol::{ApiError, ErrorCode, TopicInfo};
 use tarpc::{client::RpcError, context::Context};
 use tokio::sync::{OnceCell, Semaphore};
 
-use super::{Refreshed, ReplicaChoice, attempts::Attempts, recent_topics::RecentTopics};
+use super::{Refreshed, ReplicaChoice, attempts::Attempts, recent::Recent};
 use crate::{
     active_clock,
     connection::{CallFailure, Connection, NodeApi},
@@ -68,7 +69,8 @@ pub(crate) struct Router {
     pub(super) refreshed: tokio::sync::Mutex<HashMap<TopicId, Instant>>,
     /// The permits for key reads that wait on a node. Other requests share the same connections.
     pub(crate) key_waits: Semaphore,
-    pub(crate) recent_topics: RecentTopics,
+    pub(crate) recent_topics: Recent<TopicName, TopicInfo>,
+    pub(crate) recent_timelines: Recent<TopicId, Timeline>,
     _watched: active_clock::Watched,
 }
 
@@ -81,7 +83,8 @@ impl Router {
             current: AtomicUsize::new(0),
             coordinators: OnceCell::new(),
             refreshed: tokio::sync::Mutex::default(),
-            recent_topics: RecentTopics::default(),
+            recent_topics: Recent::new(),
+            recent_timelines: Recent::new(),
             key_waits: Semaphore::new(REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX / 4),
             _watched: active_clock::Watched::new(),
         }

@@ -72,6 +72,7 @@ pub(super) async fn run(context: &Context, args: &ProduceArgs, input: Input) -> 
         records_in_order: record_count,
         records_unknown: 0,
         transactional_id: Some(id),
+        version: None,
     };
     if context.format == Format::Table {
         note(&format!("committed {}", view.text()));

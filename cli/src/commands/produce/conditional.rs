@@ -1,4 +1,4 @@
-//! `quorate produce --if-new` and `--if-last-offset`: appends the whole input if its key has not changed.
+//! `quorate produce --if-new`, `--if-version` and `--if-last-offset`: appends the whole input if its key has not changed.
 
 use std::time::Instant;
 
@@ -32,8 +32,13 @@ pub(super) async fn run(context: &Context, args: &ProduceArgs, input: Input) -> 
         }
         records.push(parsed.record);
     }
+    let timeline = context.within("fetching the topic", client.timeline(&topic)).await?;
     let (began, bytes) = (Instant::now(), records.iter().map(payload_bytes).sum());
-    let appended = client.append(&topic.name).records(records).if_last(args.if_last_offset).await;
+    let append = client.append(&topic.name).records(records);
+    let appended = match args.if_version {
+        Some(version) => append.if_version(version).await,
+        None => append.if_last(args.if_last_offset).await,
+    };
     let appended = appended.inspect_err(|error| {
         if !error.has_no_side_effects() {
             warn("the records may have been appended; a retry with the same condition cannot append them twice");
@@ -41,6 +46,7 @@ pub(super) async fn run(context: &Context, args: &ProduceArgs, input: Input) -> 
     })?;
     input.parser.remarks().iter().for_each(|remark| warn(remark));
     let last_offset = appended.first_offset + appended.count - 1;
+    let version = timeline.version(appended.partition, last_offset);
     let view = ProducedView {
         records: appended.count,
         bytes,
@@ -49,9 +55,14 @@ pub(super) async fn run(context: &Context, args: &ProduceArgs, input: Input) -> 
         records_in_order: appended.count,
         records_unknown: 0,
         transactional_id: None,
+        version: Some(version.to_string()),
     };
     if context.format == Format::Table {
-        note(&format!("{}; the last offset of the key is {last_offset}", view.text()));
+        note(&match args.if_version {
+            Some(_) => format!("{}; the version of the key is {version}", view.text()),
+            None if version.history == 0 => format!("{}; the last offset of the key is {last_offset}", view.text()),
+            None => format!("{} as version {version}; the last offset of the key is {last_offset}", view.text()),
+        });
         return Ok(());
     }
     context.show(&view).map_err(|failure| match failure.is_closed_pipe() {

@@ -71,7 +71,7 @@ Ctrl-C or a failure, none is committed; only if the commit itself gets no respon
 error says so. The end of the input commits, even if the command that wrote to the pipe has failed. Until then, readers \
 of the partitions wait. The user needs the permission `write transaction:ID`, such as `write transaction:quorate-cli-*`.
 
-With --if-new or --if-last-offset, the whole input is appended atomically, and only if its key has not changed. All \
+With --if-new, --if-version or --if-last-offset, the whole input is appended atomically, and only if its key has not changed. All \
 records must have the same key, and the topic needs --index-keys. After a conflict, nothing is appended, the exit code \
 is 1, and the error code is EndOffsetMismatch.
 
@@ -81,7 +81,7 @@ Examples:
   quorate produce orders --file events.tsv --key-separator '\\t'
   quorate produce orders --file import.txt --atomic
   echo placed | quorate produce orders --key order-17 --if-new
-  echo paid | quorate produce orders --key order-17 --if-last-offset 41
+  echo paid | quorate produce orders --key order-17 --if-version 41
   echo alice | quorate produce users --tombstone
   quorate consume orders --format json | quorate produce orders-copy --format json
   quorate produce orders --header source=import --header run=7 < orders.txt")]
@@ -100,7 +100,10 @@ pub(crate) struct ProduceArgs {
     /// Append only if the key has no retained record
     #[arg(long, conflicts_with = "if_last_offset", conflicts_with_all = UNCONDITIONAL)]
     if_new: bool,
-    /// Append only if the last record of the key has this offset
+    /// Append only if the key has this version, which `quorate get --key-version` prints
+    #[arg(long, value_name = "VERSION", conflicts_with_all = ["if_new", "if_last_offset"], conflicts_with_all = UNCONDITIONAL)]
+    if_version: Option<quorate::Version>,
+    /// Append only if the last record of the key has this offset, which a restore may reuse
     #[arg(long, value_name = "OFFSET", conflicts_with_all = UNCONDITIONAL)]
     if_last_offset: Option<u64>,
     /// Split each line at the first C into key and value; a line without C has no key. Accepts \t \n \r \0 \\ \xHH
@@ -188,6 +191,8 @@ struct ProducedView {
     records_unknown: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     transactional_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<String>,
 }
 
 pub(crate) async fn run(context: &Context, args: ProduceArgs) -> Result<(), Failure> {
@@ -203,7 +208,7 @@ pub(crate) async fn run(context: &Context, args: ProduceArgs) -> Result<(), Fail
         return Err(Failure::Usage(message.to_owned()));
     }
     let input = Input::open(args.file.as_deref(), args.raw)?;
-    if args.if_new || args.if_last_offset.is_some() {
+    if args.if_new || args.if_version.is_some() || args.if_last_offset.is_some() {
         return conditional::run(context, &args, input).await;
     }
     if args.atomic {
@@ -312,6 +317,7 @@ fn report(
         records_in_order: summary.records_in_order,
         records_unknown: summary.unknown,
         transactional_id: None,
+        version: None,
     };
     let shown = match context.format {
         Format::Json => context.show(&view),
