@@ -115,6 +115,7 @@ fn signs(bug: PlantedBug) -> &'static [&'static str] {
         PlantedBug::RetentionIgnoresArchive => &["lacks the acknowledged record"],
         PlantedBug::UploadsUncommitted => &["differs from the original at"],
         PlantedBug::GroupsCutLast => &["is ahead of its records"],
+        PlantedBug::PointHasHalfCopy => &["the compacted topic has"],
         PlantedBug::PointIgnoresMarkers => &["a transaction is torn"],
         PlantedBug::UnfitLeaderStays => &["the faulty node leads nothing"],
         // Its leaders may be voted out, but a node that does not withdraw is not rebuilt.

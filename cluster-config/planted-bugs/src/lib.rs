@@ -117,6 +117,8 @@ pub enum PlantedBug {
     /// See [`what`](Self::what).
     GroupsCutLast,
     /// See [`what`](Self::what).
+    PointHasHalfCopy,
+    /// See [`what`](Self::what).
     PointIgnoresMarkers,
     /// See [`what`](Self::what).
     UnfitLeaderStays,
@@ -140,7 +142,7 @@ pub enum PlantedBug {
 
 impl PlantedBug {
     /// All bugs.
-    pub const ALL: [Self; 62] = [
+    pub const ALL: [Self; 63] = [
         Self::AckBeforeSync,
         Self::VoteBeforeSync,
         Self::DedupLostOnFailover,
@@ -193,6 +195,7 @@ impl PlantedBug {
         Self::RetentionIgnoresArchive,
         Self::UploadsUncommitted,
         Self::GroupsCutLast,
+        Self::PointHasHalfCopy,
         Self::PointIgnoresMarkers,
         Self::UnfitLeaderStays,
         Self::StalledLeaderStays,
@@ -261,6 +264,7 @@ impl PlantedBug {
             Self::RetentionIgnoresArchive => "retention-ignores-archive",
             Self::UploadsUncommitted => "uploads-uncommitted",
             Self::GroupsCutLast => "groups-cut-last",
+            Self::PointHasHalfCopy => "point-has-half-copy",
             Self::PointIgnoresMarkers => "point-ignores-markers",
             Self::UnfitLeaderStays => "unfit-leader-stays",
             Self::StalledLeaderStays => "stalled-leader-stays",
@@ -364,6 +368,7 @@ impl PlantedBug {
             Self::RetentionIgnoresArchive => "retention deletes the records of a tiered topic that have left the disk",
             Self::UploadsUncommitted => "a point includes entries that are not committed",
             Self::GroupsCutLast => "a point takes the offsets of groups after the ends of the partitions",
+            Self::PointHasHalfCopy => "a partial point has only the beginning of a compacted partition",
             Self::PointIgnoresMarkers => "transactions write their markers while the partitions are cut",
             Self::UnfitLeaderStays => "a node with a full or slow disk keeps its leaderships",
             Self::StalledLeaderStays => "a node with a stalled disk keeps its clients and leaderships",

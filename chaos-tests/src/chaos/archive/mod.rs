@@ -3,6 +3,7 @@
 //! A run restores its newest point, either beside the running cluster (*twin*) or after it has stopped (*lose-cluster*), an
 //! earlier whole point, and a partial one. A twin runs on, and is restored again.
 
+mod aimed;
 mod checks;
 mod clients;
 mod losses;
@@ -39,7 +40,6 @@ use super::{
 use crate::{
     harness::eventually,
     history::{Keyed, Recorder},
-    proxy::{Link, Rule},
 };
 use checks::Contents;
 use clients::{Clients, MIRROR, PLAIN, TIERED, text, topic};
@@ -49,8 +49,8 @@ const STREAM: u64 = u64::MAX - 26;
 const SECOND: Duration = Duration::from_secs(1);
 const LONG_KEEP: Duration = Duration::from_secs(3_600);
 const WITHIN: Duration = Duration::from_secs(60);
-/// The number under which the slow links of a drill are installed.
-const SLOW_LINKS: u64 = u64::MAX - 1;
+/// The number of requests for one pack that a restore may make. A node may begin before it knows all its replicas.
+const PACK_READS_MAX: u32 = 2;
 
 /// The activity of the archive in a run.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -206,9 +206,10 @@ impl<'a> Backup<'a> {
         let repaired = self.clients.point(WITHIN).await?;
         let aimed = match self.random.below(3) {
             0 => self.point_with_a_slow_node(cluster).await?,
-            // With the short keep time, this point would expire before it is restored.
-            _ if self.keep == LONG_KEEP => self.point_before_a_power_cut(cluster, &archive).await?,
-            _ => None,
+            // With the short keep time, these points would expire before they are restored.
+            _ if self.keep != LONG_KEEP => None,
+            1 if self.options.has_compaction => self.point_during_a_new_copy(&archive).await?,
+            _ => self.point_before_a_power_cut(cluster, &archive).await?,
         };
         // It also aborts the transaction that a stopped client has left open.
         client.transactional("backup").build().await.map_err(text)?;
@@ -274,62 +275,6 @@ impl<'a> Backup<'a> {
         Archives::new(&config, |_| self.store.clone()).sources().await.map_err(text)?.pop().ok_or_else(String::new)
     }
 
-    /// Returns the numbers of the nodes with the replicas of a topic, the leader first.
-    async fn nodes_of(&self, cluster: &ChaosCluster, name: &str) -> Result<Vec<u64>, String> {
-        let info = self.clients.client.topic(&topic(name)?).await.map_err(text)?;
-        let (partition, running) = (info.partitions.first().ok_or("no partition")?, cluster.running());
-        let mut nodes: Vec<_> = partition.replicas.iter().map(|replica| replica.node).collect();
-        nodes.sort_by_key(|node| Some(*node) != partition.leader);
-        Ok(nodes.iter().map(|node| node.0).filter(|number| running.contains(number)).collect())
-    }
-
-    /// Delays the requests of a round to one node, so that whole transactions and commits fall between its steps.
-    async fn point_with_a_slow_node(&mut self, cluster: &mut ChaosCluster) -> Result<Option<String>, String> {
-        let from = self.clients.client.cluster_info().await.map_err(text)?.metadata_leader.map_or(0, |node| node.0);
-        let leaders = [self.nodes_of(cluster, TIERED).await?, self.nodes_of(cluster, MIRROR).await?];
-        let slow = leaders.iter().filter_map(|nodes| nodes.first().copied()).find(|to| *to != from);
-        if let Some(to) = slow.filter(|_| self.options.network != Network::Namespaces) {
-            cluster.break_links(SLOW_LINKS, vec![(Link { from, to }, Rule::Delay(SECOND / 12))])?;
-        }
-        self.tasks = self.clients.start(SECOND / 50, self.options.seed);
-        sleep(Duration::from_millis(500 + self.random.below(500))).await;
-        let point = self.clients.point(5 * SECOND).await.ok();
-        self.tasks.shutdown().await;
-        cluster.heal(SLOW_LINKS).map(|()| point)
-    }
-
-    /// Writes a point while a leader has an entry that only one follower has synced, and that is never committed.
-    async fn point_before_a_power_cut(
-        &mut self,
-        cluster: &mut ChaosCluster,
-        archive: &Archive,
-    ) -> Result<Option<String>, String> {
-        self.clients.append_and_commit().await?;
-        let [leader, follower, last] = self.nodes_of(cluster, PLAIN).await?[..] else { return Ok(None) };
-        let [leader, follower, last] = [leader, follower, last].map(|number| number as usize - 1);
-        for at in [leader, follower] {
-            cluster.nodes[at].hold_sync(true);
-        }
-        let plain = topic(PLAIN)?;
-        // A power cut may keep the first record, which is written but not synced. The second one waits behind it in memory, for as
-        // long as a round may take without these disks. With a key, an append needs no producer ID from the metadata group.
-        for (key, wait) in [("written", SECOND / 5), ("unwritten", 12 * SECOND)] {
-            let append = self.clients.client.append(&plain).idempotency_key(key);
-            drop(tokio::time::timeout(wait, append.records([self.clients.record(key)])).await);
-        }
-        for at in [leader, follower, last] {
-            cluster.nodes[at].kill_9();
-            cluster.nodes[at].hold_sync(false);
-        }
-        let newest = archive.kept().await.map_err(text)?.pop().ok_or("it has no point")?;
-        for at in [leader, follower] {
-            cluster.nodes[at].start();
-        }
-        drop(tokio::time::timeout(10 * SECOND, self.clients.append_and_commit()).await);
-        cluster.nodes[last].start();
-        Ok(Some(archive.hash_of(newest).await.map_err(text)?.to_string()))
-    }
-
     async fn restore(
         &mut self,
         archive: &Archive,
@@ -345,6 +290,7 @@ impl<'a> Backup<'a> {
         ]));
         let network = if self.options.simulated.is_some() { Network::Memory } else { Network::PeerProxies };
         let shape = Shape { kind: self.options.nodes, network, segment_bytes: SEGMENT_BYTES, settings };
+        store::pack_reads().clear();
         let checked = async {
             let mut cluster = ChaosCluster::start_as(
                 if kind == Restore::Interrupted { 3 } else { 1 },
@@ -360,6 +306,12 @@ impl<'a> Backup<'a> {
             }
             let client = connect(&cluster.servers(), WITHIN).await?;
             wait_for_restores(&client, false).await?;
+            // No other node is running then.
+            if kind == Restore::Earlier
+                && let Some((pack, reads)) = store::pack_reads().iter().find(|(_, reads)| **reads > PACK_READS_MAX)
+            {
+                return Err(format!("the restore has made {reads} requests for {pack}"));
+            }
             let restored = Contents::of(&client, &self.topics()?).await?;
             self.counts.restores += 1;
             self.counts.records_restored += restored.topics.values().map(|records| records.len() as u64).sum::<u64>();

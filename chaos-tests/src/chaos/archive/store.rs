@@ -11,7 +11,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use quorate_archive::{Directory, Store};
+use quorate_archive::{ChunkName, Directory, Store};
 use tokio::time::sleep;
 
 /// The environment variable that gives a node a [`FaultyStore`].
@@ -20,8 +20,11 @@ pub const STORE_FAULTS: &str = "CHAOS_NODE_STORE_FAULTS";
 pub(super) const FAULT: &str = "fault";
 /// The fault that damages stored chunks. All others leave the objects intact.
 pub(super) const CORRUPT: &str = "store-corrupt";
+pub(super) const DOWN: &str = "store-down";
+/// The fault that rejects all records, except the first chunk of a chain.
+pub(super) const ONLY_FIRST_CHUNKS: &str = "store-only-first-chunks";
 pub(super) const FAULTS: [&str; 9] = [
-    "store-down",
+    DOWN,
     "store-slow",
     "store-full",
     "store-denied",
@@ -35,8 +38,15 @@ pub(super) const FAULTS: [&str; 9] = [
 /// The objects of all simulated nodes of the process.
 static OBJECTS: Mutex<BTreeMap<String, Bytes>> = Mutex::new(BTreeMap::new());
 
+/// The number of times that the nodes of the process have read each pack.
+static PACK_READS: Mutex<BTreeMap<String, u32>> = Mutex::new(BTreeMap::new());
+
 #[derive(Debug)]
 struct Memory;
+
+pub(super) fn pack_reads() -> MutexGuard<'static, BTreeMap<String, u32>> {
+    PACK_READS.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 fn objects() -> MutexGuard<'static, BTreeMap<String, Bytes>> {
     OBJECTS.lock().unwrap_or_else(PoisonError::into_inner)
@@ -119,7 +129,10 @@ impl FaultyStore {
 impl Store for FaultyStore {
     fn put(&self, name: String, data: Bytes) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(async move {
+            let chunk = name.rsplit('/').next().and_then(ChunkName::parse);
+            let has_later_records = name.contains("/packs/") || chunk.is_some_and(|chunk| chunk.previous != 0);
             match self.begin().await?.as_str() {
+                ONLY_FIRST_CHUNKS if has_later_records => Err(ErrorKind::StorageFull.into()),
                 "store-full" => Err(ErrorKind::StorageFull.into()),
                 "store-lost-response" if below(2) == 0 => {
                     self.0.put(name, data).await.and(Err(ErrorKind::TimedOut.into()))
@@ -140,6 +153,9 @@ impl Store for FaultyStore {
 
     fn get(&self, name: String, range: Option<Range<u64>>) -> BoxFuture<'_, io::Result<Option<Bytes>>> {
         Box::pin(async move {
+            if name.contains("/packs/") {
+                *pack_reads().entry(name.clone()).or_default() += 1;
+            }
             let is_damaged = self.begin().await? == "store-damage" && below(2) == 0;
             Ok(self.0.get(name, range).await?.map(|data| if is_damaged { damaged(data) } else { data }))
         })

@@ -41,6 +41,10 @@ fn accepted(earlier: Option<&Track>, mut track: Track, cut: Cut) -> Option<Track
     if track.end == cut.end {
         return Some(Track { start_max: cut.start_max, ..track });
     }
+    #[cfg(feature = "planted-bugs")]
+    if quorate_planted_bugs::PlantedBug::PointHasHalfCopy.is_planted() {
+        return Some(track);
+    }
     let continues = |earlier: &Track| {
         earlier.chain.branch == track.chain.branch
             && earlier.end.index <= track.end.index

@@ -237,6 +237,8 @@ impl Builder<'_> {
         }
         let (entries, end) = (pieces.entries(&needs.pieces).await.map_err(report)?, track.end);
         self.count(needs.tail_bytes());
+        #[cfg(feature = "planted-bugs")]
+        let is_whole = is_whole || quorate_planted_bugs::PlantedBug::PointHasHalfCopy.is_planted();
         self.write(move |log| {
             log.append(entries)?;
             // Older builds wrote such points.
