@@ -7,9 +7,11 @@ use std::{
 
 use futures::{StreamExt, stream};
 use quorate_archive_format::numbers_of;
-use quorate_cluster_config::PartitionId;
+use quorate_cluster_config::{PartitionId, TopicId};
 
-use crate::{Archive, ArchiveError, Archives, Chunks, Piece, StoredChunk, Track, pack::PACKS, store::READ_AT_ONCE};
+use crate::{
+    Archive, ArchiveError, Archives, Chunks, Piece, PointName, StoredChunk, Track, pack::PACKS, store::READ_AT_ONCE,
+};
 
 /// A scrub reads about this many bytes, or more if that is needed to read all objects in [`SCRUBS_MAX`] turns.
 const SCRUB_BYTES: u64 = 64 << 20;
@@ -70,6 +72,22 @@ impl Needs {
 pub type Inventory = BTreeMap<PartitionId, Needs>;
 
 impl Archives {
+    /// Checks that the objects exist which a point needs for one topic, or for all.
+    ///
+    /// # Errors
+    /// If one does not, or the store fails.
+    pub async fn check_objects(
+        &self,
+        archive: &Archive,
+        point: PointName,
+        topic: Option<TopicId>,
+    ) -> Result<(), ArchiveError> {
+        let is_wanted = |partition: PartitionId| topic.is_none_or(|topic| topic == partition.topic);
+        let snapshot = archive.snapshot(point, is_wanted).await?;
+        let inventory = self.inventory(archive, (&snapshot.contents.tracks, &snapshot.pieces), is_wanted).await?;
+        inventory.values().find_map(Needs::error).cloned().map_or(Ok(()), Err)
+    }
+
     /// Looks for the chunks of the `wanted` tracks and for their pieces, by listings.
     ///
     /// # Errors

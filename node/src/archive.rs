@@ -77,7 +77,7 @@ async fn report(
         ReportKind::Points => {
             let (topic, mut all) = (argument.map(TopicName::parse).transpose()?, Vec::new());
             for archive in archives.sources().await? {
-                all.extend(periods(&archive, topic.as_ref()).await?);
+                all.extend(periods(archives, &archive, topic.as_ref()).await?);
             }
             encode(&all)?
         }

@@ -90,4 +90,6 @@ pub struct RestorePeriod {
     pub last_ms: i64,
     /// Their number.
     pub points: u64,
+    /// The reason why the first or the last one cannot be restored. Only the newest whole periods are checked.
+    pub damage: Option<String>,
 }

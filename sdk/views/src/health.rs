@@ -82,8 +82,19 @@ impl Health {
             down(info).is_none() && conditions.iter().any(|condition| condition.kind == "restore_failed");
         let trouble = |problem: &Problem| match Trouble::new(info, problem) {
             // Partitions that wait for their restore have no leader either, and a recovery cannot help them.
-            trouble if is_restoring && matches!(problem, Problem::Leaderless { .. }) => {
-                Trouble { last_resort: None, ..trouble }
+            trouble
+                if is_restoring && matches!(problem, Problem::Leaderless { .. } | Problem::UnderReplicated { .. }) =>
+            {
+                Trouble {
+                    meanwhile: Some(
+                        "restored partitions are available once a majority of their replicas has the records"
+                            .to_owned(),
+                    ),
+                    remedy: Some("fix the failure of the restore, which the nodes report".to_owned()),
+                    command: Some("quorate archive status".to_owned()),
+                    last_resort: None,
+                    ..trouble
+                }
             }
             trouble => trouble,
         };

@@ -1,6 +1,6 @@
 //! Commands that would lose more than their user expects.
 
-use quorate::ErrorCode;
+use quorate::{ErrorCode, Version};
 
 use super::*;
 
@@ -85,4 +85,37 @@ async fn compacted_records_prevent_tiering_until_they_are_trimmed() {
     assert!(source.set("users", "remote.storage.enable", "true").await.unwrap_err().contains("compacted records"));
     source.client.trim(&name("users"), 0, 20).await.unwrap();
     source.set("users", "remote.storage.enable", "true").await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_object_is_listed_and_is_replaced_before_its_topic_is_deleted() {
+    let source = Source::with(1, &["orders"], HOUR, &[]).await;
+    append(&source.client, "orders", 0..70).await;
+    until("the first upkeep", WITHIN, async || source.objects("summaries").pop().ok_or(String::new())).await;
+    source.point(ArchiveRequest::Now).await;
+    let damage = async || source.client.restore_periods(None).await.unwrap().pop().unwrap().damage;
+    assert_eq!(damage().await, None);
+    fs::remove_file(&source.objects("chunks")[0]).unwrap();
+    assert!(damage().await.unwrap().contains("is missing"));
+    source.client.delete_topic(&name("orders")).await.unwrap();
+    assert_eq!(source.restore_topic("orders", "orders", None).await.len(), 70);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_version_of_a_lost_record_conflicts_with_its_successor() {
+    let source = Source::with(1, &["accounts"], HOUR, &[]).await;
+    let key = source.client.key(&name("accounts"), "anna");
+    let append = async |version| {
+        key.append([Record::new("event", 1)]).if_version(version).await.map_err(|error| error.code())?;
+        Ok(key.read().await.unwrap().version())
+    };
+    let kept: Option<Version> = append(None).await.unwrap();
+    let point = source.point(ArchiveRequest::Now).await;
+    tokio::time::sleep(SECOND).await;
+    let lost = append(kept).await.unwrap();
+    source.client.delete_topic(&name("accounts")).await.unwrap();
+    source.restore_topic("accounts", "accounts", Some(point.time_ms)).await;
+    let new = append(kept).await.unwrap().unwrap();
+    assert_eq!((new.offset, append(lost).await), (lost.unwrap().offset, Err(Some(ErrorCode::EndOffsetMismatch))));
+    append(new.to_string().parse().ok()).await.unwrap();
 }

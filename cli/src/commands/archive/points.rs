@@ -11,14 +11,15 @@ use super::{
 };
 use crate::{
     context::Context,
-    error::Failure,
+    error::{Failure, warn},
     output::{Columns, View, or_dash},
 };
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Each row stands for consecutive points. Any time in it selects the last point up to that time. Without a topic, it shows the \
-whole cluster, and the topics that were deleted or have left the backup.
+whole cluster, and the topics that were deleted or have left the backup. The newest rows are marked as damaged if their \
+first or last point lacks an object. `quorate archive verify` checks all points.
 
 Examples:
   quorate archive points
@@ -45,6 +46,7 @@ struct PeriodView {
     first_ms: i64,
     last_ms: i64,
     points: u64,
+    damage: Option<String>,
 }
 
 pub(super) async fn run(context: &Context, PointsArgs { topic, from }: PointsArgs) -> Result<(), Failure> {
@@ -58,9 +60,12 @@ pub(super) async fn run(context: &Context, PointsArgs { topic, from }: PointsArg
             "the archive has no topic {topic}, it may have expired or have archive=false; omit the name to see the deleted topics"
         )));
     }
-    let view = |RestorePeriod { location, topic, has_ended, is_whole, first_ms, last_ms, points, .. }| {
+    for damage in periods.iter().filter_map(|period| period.damage.as_ref()) {
+        warn(&format!("{damage}; try other times with --dry-run"));
+    }
+    let view = |RestorePeriod { location, topic, has_ended, is_whole, first_ms, last_ms, points, damage, .. }| {
         let (topic, topic_id) = topic.map(|(name, id)| (name.to_string(), id.0)).unzip();
-        PeriodView { location, topic, topic_id, ended: has_ended, whole: is_whole, first_ms, last_ms, points }
+        PeriodView { location, topic, topic_id, ended: has_ended, whole: is_whole, first_ms, last_ms, points, damage }
     };
     context.show(&PointsView { periods: periods.into_iter().map(view).collect() })
 }
@@ -76,7 +81,14 @@ impl View for PointsView {
                     moment::format(period.first_ms),
                     moment::format(period.last_ms),
                     period.points.to_string(),
-                    if period.whole { "whole" } else { "partial" }.to_owned(),
+                    if period.damage.is_some() {
+                        "damaged"
+                    } else if period.whole {
+                        "whole"
+                    } else {
+                        "partial"
+                    }
+                    .to_owned(),
                     if period.ended { "deleted or opted out" } else { "" }.to_owned(),
                 ]);
             }

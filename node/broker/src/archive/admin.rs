@@ -11,7 +11,7 @@ use quorate_raft::WallClock;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{
-    ArchiveService,
+    ArchiveService, archives,
     calls::{CALL_TIMEOUT, Request, Response},
     invalid, own_archive,
     restore::available_partitions,
@@ -31,6 +31,8 @@ const KEEP_BOUNDS: RangeInclusive<Duration> = Duration::from_secs(10)..=DAY.satu
 /// The longest time that the deletion of a topic waits for a point, and the interval at which it asks.
 const DELETION_WAIT_MAX: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// The pause before it asks for another point, if an object is missing.
+const REPAIR_PAUSE: Duration = Duration::from_secs(1);
 /// It does not wait if rounds have failed for this long.
 const FAILING_AFTER: Duration = Duration::from_secs(60);
 
@@ -151,19 +153,35 @@ impl ArchiveService {
             return false;
         }
         let point = async {
-            let mut status = self.ask_leader(member, ArchiveRequest::Now).await?;
-            let round = status.next_round;
-            let is_old = status.point.as_ref().is_none_or(|point| point.age > FAILING_AFTER);
-            let is_failing = status.error.is_some() && is_old;
-            while !is_failing && status.point.is_none_or(|point| point.round < round) {
-                sleep(POLL_INTERVAL).await;
-                status = self.ask_leader(member, ArchiveRequest::Status).await?;
+            let archive = own_archive(member)?;
+            loop {
+                self.wait_for_point(member).await?;
+                let Some(point) = archive.newest(|_| true, |_| true).await.map_err(text)? else { return Ok(()) };
+                match archives(member).check_objects(&archive, point, Some(topic)).await {
+                    // This is the last chance to upload a lost object again.
+                    Err(error) if error.is_damage() => drop(self.report(member, &error)),
+                    checked => return checked.map_err(text),
+                }
+                sleep(REPAIR_PAUSE).await;
             }
-            Ok::<_, String>(())
         };
         // The backup must not prevent a deletion. A restore says where it ends.
         drop(timeout(DELETION_WAIT_MAX.min((deadline - Instant::now()) * 2 / 3), point).await);
         true
+    }
+
+    /// Requests a whole point and waits for it, unless the backup is failing.
+    async fn wait_for_point(self: &Arc<Self>, member: &Arc<Member>) -> Result<(), String> {
+        let mut status = self.ask_leader(member, ArchiveRequest::Now).await?;
+        let (round, is_old) = (status.next_round, status.point.as_ref().is_none_or(|point| point.age > FAILING_AFTER));
+        if let Some(error) = status.error.take_if(|_| is_old) {
+            return Err(error);
+        }
+        while status.point.is_none_or(|point| point.round < round) {
+            sleep(POLL_INTERVAL).await;
+            status = self.ask_leader(member, ArchiveRequest::Status).await?;
+        }
+        Ok(())
     }
 
     /// Creates the archive, and checks that all nodes see it. Returns true if it has no point.

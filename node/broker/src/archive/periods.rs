@@ -1,17 +1,24 @@
 //! The times that can be restored.
 
-use quorate_archive::{Archive, ArchiveError, Lifetime, PointName};
-use quorate_cluster_config::TopicName;
+use quorate_archive::{Archive, ArchiveError, Archives, Lifetime, PointName};
+use quorate_cluster_config::{TopicName, moment};
 use quorate_node_cluster::Member;
 use quorate_protocol::{ApiError, RestorePeriod};
 
-use super::{archive_of, invalid, plan::topics_of, text};
+use super::{archive_of, archives, invalid, plan::topics_of, text};
+
+/// The number of the newest whole periods whose first and last points are checked. Each check reads up to an hour of points.
+const CHECKED_MAX: usize = 8;
 
 /// Returns the periods of the topics with one name, or else those of the cluster and of its deleted topics.
 ///
 /// # Errors
 /// If the store fails.
-pub async fn periods(archive: &Archive, name: Option<&TopicName>) -> Result<Vec<RestorePeriod>, ArchiveError> {
+pub async fn periods(
+    archives: &Archives,
+    archive: &Archive,
+    name: Option<&TopicName>,
+) -> Result<Vec<RestorePeriod>, ArchiveError> {
     let (topics, kept, mut periods) = (archive.lifetimes(topics_of, None).await?, archive.kept().await?, Vec::new());
     let mut add = |topic: Option<&Lifetime>, points: &[PointName]| {
         for run in points.chunk_by(|a, b| a.is_whole == b.is_whole && a.round == b.previous) {
@@ -19,7 +26,7 @@ pub async fn periods(archive: &Archive, name: Option<&TopicName>) -> Result<Vec<
             (period.location, period.topic) = (archive.url(), topic.map(|topic| (topic.name.clone(), topic.id)));
             (period.has_ended, period.is_whole) = (topic.is_some_and(|topic| topic.has_ended), first.is_whole);
             (period.first_ms, period.last_ms, period.points) = (first.time_ms, last.time_ms, run.len() as u64);
-            periods.push(period);
+            periods.push((period, [last, first]));
         }
     };
     if name.is_none() {
@@ -29,7 +36,22 @@ pub async fn periods(archive: &Archive, name: Option<&TopicName>) -> Result<Vec<
         let points = &kept[kept.partition_point(|point| point.round < topic.first_round)..];
         add(Some(topic), &points[..points.partition_point(|point| point.round <= topic.last.round)]);
     }
-    Ok(periods)
+    let mut whole: Vec<_> = periods.iter_mut().filter(|(period, _)| period.is_whole).collect();
+    whole.sort_by_key(|(_, [last, _])| last.round);
+    for (period, ends) in whole.into_iter().rev().take(CHECKED_MAX) {
+        for point in *ends {
+            match archives.check_objects(archive, point, period.topic.as_ref().map(|(_, id)| *id)).await {
+                // It may have expired meanwhile.
+                Err(error) if archive.horizon().await? <= point.round => {
+                    period.damage =
+                        Some(format!("the point of {} cannot be restored: {error}", moment::format(point.time_ms)));
+                    break;
+                }
+                _ => {}
+            }
+        }
+    }
+    Ok(periods.into_iter().map(|(period, _)| period).collect())
 }
 
 /// Returns the [`periods`] in the archives of a cluster, and of those of its ancestors that still have one.
@@ -40,7 +62,9 @@ pub async fn periods_of_cluster(member: &Member, name: Option<TopicName>) -> Res
     let (state, own, mut all) = (member.metadata.state(), member.identity.cluster, Vec::new());
     for cluster in state.archived_clusters(own).into_iter().rev() {
         match archive_of(member, cluster).await {
-            Ok(archive) => all.extend(periods(&archive, name.as_ref()).await.map_err(|error| invalid(text(error)))?),
+            Ok(archive) => all.extend(
+                periods(archives(member), &archive, name.as_ref()).await.map_err(|error| invalid(text(error)))?,
+            ),
             Err(why) if cluster == own => return Err(invalid(why)),
             Err(_) => {}
         }

@@ -92,7 +92,7 @@ pub(super) async fn plan(
             plan.warnings.push(format!("topic {name} will be empty, because it had the option archive=false"));
         } else if absent > 0 && !point.is_whole && !name.is_system() {
             plan.warnings.push(format!(
-                "{absent} of the {} partitions of topic {name} will be empty, because they were not uploaded yet",
+                "{absent} of the {} partitions of topic {name} will be empty, because the point has no complete copy of them",
                 all.len()
             ));
         }
