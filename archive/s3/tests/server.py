@@ -14,6 +14,7 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).resolve().parents[3] / "scripts"))
 
 from archive_tools import SECRET, Cluster, Failed, Seaweed, expect, run, until  # noqa: E402
+from manual import restore_clusters  # noqa: E402
 
 URL = "s3://logs/prod"
 LINES = [f"{number:01000}" for number in range(20_000)]
@@ -44,6 +45,9 @@ def failure(cluster, line):
 
 def steps(programs, weed, work, stack):
     store = Seaweed(weed, work / "store", stack)
+    restore_clusters(programs, store, work)
+    yield "the commands of the manual restore a secure cluster"
+
     cluster = Cluster(programs, work / "first", stack, f"--archive {URL}", chunk_bytes="4MiB", **store.settings())
     cluster.call("archive enable --interval 1s")
     cluster.call("topic create events --segment-size 2MiB --local-size 1MiB")
