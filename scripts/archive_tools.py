@@ -44,10 +44,13 @@ class Cluster:
     def __init__(self, programs: Path, work: Path, stack: ExitStack, flags: str = "", **settings: object) -> None:
         work.mkdir()
         self.nodes = Quorate(programs, work)
-        self.nodes.environment |= {f"QUORATE_ARCHIVE__{key.upper()}": str(value) for key, value in settings.items()}
+        self.configure(**settings)
         self.nodes.environment["QUORATE_RETENTION__CHECK_INTERVAL"] = "2s"
         stack.callback(self.nodes.stop)
         self.local(f"start --detach --base-port {self.nodes.ports[0]} {flags}")
+
+    def configure(self, **settings: object) -> None:
+        self.nodes.environment |= {f"QUORATE_ARCHIVE__{key.upper()}": str(value) for key, value in settings.items()}
 
     def text(self, line: str) -> str:
         return str(self.nodes.run(*line.split(), seconds=STEP_SECONDS))
@@ -114,6 +117,13 @@ class Seaweed:
     def request(self, method: str, path: str, *options: str) -> int:
         command = [*self.curl(), "-m", "10", "-o", os.devnull, "-w", "%{http_code}", "-X", method, *options, f"{self.url()}/logs{path}"]
         return int(subprocess.run(command, capture_output=True, timeout=STEP_SECONDS).stdout)
+
+    def upload(self, directory: Path) -> str:
+        """Copies a directory into the bucket, and returns its URL."""
+        bucket = f"http://{HOST}:{self.port + 201}.{self.port + 202}/buckets/logs/"
+        command = [str(self.program), "filer.copy", "-c", "32", str(directory), bucket]
+        subprocess.run(command, stdout=subprocess.DEVNULL, check=True, timeout=4 * STEP_SECONDS)
+        return f"s3://logs/{directory.name}"
 
     def names(self, prefix: str) -> list[str]:
         """Returns the first thousand objects."""

@@ -7,7 +7,7 @@ In the environment:
     ROWS           some of appends, quiet, replay, restore, aged, resume and busy [all of them]
     RUNS=3         rounds of the latencies and rates; a figure is the median of that many runs
     RESTORE_GIB=10 the size of the large restore; five times as much disk space is needed
-    DAYS=30        the age of the archive of the row `resume`; each day takes a few minutes
+    DAYS=30        the age of the archive of the row `resume`; each day takes about a minute, and 100 MB in /dev/shm
     ARCHIVE_DIR    a directory for the archive of the row `appends`, with 3 GB free [on the disk of the nodes]
     BENCH_DIR      a directory on the disk to measure [the system's temporary directory]
 """
@@ -33,6 +33,8 @@ from distant_store import DistantStore
 ROWS = ("appends", "quiet", "replay", "restore", "aged", "resume", "busy")
 RUNS, RESTORE_GIB = int(os.environ.get("RUNS", "3")), int(os.environ.get("RESTORE_GIB", "10"))
 POINTS_PER_HOUR, DAYS = 360, int(os.environ.get("DAYS", "30"))
+# The time for which the requests of a restarted node are counted. It includes the first check of the objects.
+RESUME_SECONDS = 30
 UNLIMITED = "--retention-time unlimited --retention-size unlimited"
 UPLOADED, PUTS = 'archive_bytes_total{operation="put"}', 'archive_requests_total{operation="put"}'
 # A figure, what it is compared with, and the goal for the ratio.
@@ -212,14 +214,19 @@ def resume(programs: Path, weed: Path, work: Path, stack: ExitStack) -> Figures:
     proxy = DistantStore(store)
     for label, hours in (("an hour", 1), ("old", 24 * DAYS)):
         with ExitStack() as nodes:
-            flags, points = f"--nodes 1 --archive s3://logs/{hours}", hours * POINTS_PER_HOUR - 10
-            cluster = Cluster(programs, work / str(hours), nodes, flags, **proxy.direct)
+            # Aging is several times faster in memory.
+            memory = Path(nodes.enter_context(tempfile.TemporaryDirectory(prefix="bench-archive-", dir="/dev/shm")))
+            archive, points = memory / str(hours), hours * POINTS_PER_HOUR - 10
+            cluster = Cluster(programs, memory / "cluster", nodes, f"--nodes 1 --archive {archive}")
             cluster.call("topic create events --replication-factor 1")
             age(programs, cluster, points, points)
             cluster.local("stop")
-            cluster.nodes.environment["QUORATE_ARCHIVE__ENDPOINT"], before = proxy.url, proxy.requests
-            cluster.local("start --detach")
+            url, before = store.upload(archive), proxy.requests
+            cluster.configure(**proxy.settings)
+            cluster.local(f"start --detach --archive {url}")
             cluster.call("archive now")
+            time.sleep(RESUME_SECONDS)
+            expect(cluster.call("archive now")["damage"] is None, "the copy of the archive is incomplete")
             yield from ((f"{label}: requests to resume", proxy.requests - before), (f"{label}: peak memory, MB", peak_memory_mb(cluster)))
 
 

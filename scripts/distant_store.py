@@ -1,9 +1,13 @@
 """A proxy that makes a local S3 server behave like a distant and busy one."""
 
-import asyncio
+import fcntl
+import itertools
+import os
 import re
+import socket
 import threading
-from contextlib import closing, suppress
+import time
+from contextlib import suppress
 
 from archive_tools import HOST, Seaweed, free_ports
 
@@ -21,34 +25,36 @@ class DistantStore:
         self.port, self.target, self.requests, self.is_busy = int(free_ports()), store.port, 0, True
         self.url = f"http://{HOST}:{self.port}"
         self.settings, self.direct = (store.settings() | {"endpoint": url} for url in (self.url, store.url()))
-        listening = threading.Event()
-        threading.Thread(target=asyncio.run, args=[self.listen(listening)], daemon=True).start()
-        listening.wait(10)
+        threading.Thread(target=self.accept, args=[socket.create_server((HOST, self.port), backlog=1024)], daemon=True).start()
 
-    async def listen(self, listening: threading.Event) -> None:
-        server = await asyncio.start_server(self.serve, HOST, self.port, limit=BUFFER_BYTES, backlog=1024)
-        listening.set()
-        await server.serve_forever()
+    def accept(self, listener: socket.socket) -> None:
+        while True:
+            threading.Thread(target=self.serve, args=[listener.accept()[0]], daemon=True).start()
 
-    async def serve(self, requests: asyncio.StreamReader, client: asyncio.StreamWriter) -> None:
-        responses, server = await asyncio.open_connection(HOST, self.target, limit=BUFFER_BYTES)
+    def serve(self, client: socket.socket) -> None:
+        with client, suppress(OSError), socket.create_connection((HOST, self.target)) as server, client.makefile("rb") as requests:
+            for side in (client, server):
+                side.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            threading.Thread(target=forward, args=[server.dup(), client.dup()], daemon=True).start()
+            while head := b"".join(itertools.takewhile(bytes.strip, requests)):
+                length = re.search(rb"(?i)\ncontent-length: *(\d+)", head)
+                body = requests.read(int(length[1]) if length else 0)
+                time.sleep(LATENCY_SECONDS)
+                self.requests += 1
+                if self.is_busy and self.requests % REJECTED_ONCE_IN == 0:
+                    client.sendall(SLOW_DOWN)
+                else:
+                    server.sendall(head + b"\r\n" + body)
+            server.shutdown(socket.SHUT_RDWR)
 
-        async def forward_requests() -> None:
-            with closing(server), suppress(OSError, EOFError):
-                while head := await requests.readuntil(b"\r\n\r\n"):
-                    length = re.search(rb"(?i)\ncontent-length: *(\d+)", head)
-                    body = await requests.readexactly(int(length[1]) if length else 0)
-                    await asyncio.sleep(LATENCY_SECONDS)
-                    self.requests += 1
-                    if self.is_busy and self.requests % REJECTED_ONCE_IN == 0:
-                        client.write(SLOW_DOWN)
-                    else:
-                        server.write(head + body)
 
-        async def forward_responses() -> None:
-            with closing(client), suppress(OSError):
-                while data := await responses.read(BUFFER_BYTES):
-                    client.write(data)
-                    await client.drain()
-
-        await asyncio.gather(forward_requests(), forward_responses())
+def forward(source: socket.socket, target: socket.socket) -> None:
+    """Moves the bytes without copying them, because the proxy shares the CPUs with what is measured."""
+    output, entry = os.pipe()
+    with source, target, open(output, "rb"), open(entry, "wb"), suppress(OSError):
+        with suppress(PermissionError):
+            fcntl.fcntl(entry, fcntl.F_SETPIPE_SZ, BUFFER_BYTES)
+        while size := os.splice(source.fileno(), entry, BUFFER_BYTES):
+            while size:
+                size -= os.splice(output, target.fileno(), size)
+        target.shutdown(socket.SHUT_RDWR)

@@ -9,6 +9,7 @@ use clap::Parser;
 use quorate::{ArchiveRequest, Client, Record, TopicName};
 
 const RECORD_BYTES: usize = 1_024;
+const VALUES: usize = 4_096;
 const POINT_TIMEOUT: Duration = Duration::from_secs(600);
 
 #[derive(Parser)]
@@ -24,10 +25,16 @@ struct Args {
 async fn main() -> Result<(), Box<dyn Error>> {
     let Args { servers, topic, points, records } = Args::parse();
     let client = Client::connect(&servers).await?;
-    let (producer, value) = (client.producer(&topic).build().await?, Bytes::from(vec![b'x'; RECORD_BYTES]));
+    let producer = client.producer(&topic).build().await?;
+    // A store may compress its objects.
+    let values: Vec<Bytes> = (0..VALUES).map(|_| rand::random_iter().take(RECORD_BYTES).collect()).collect();
     for point in 0..points {
         for number in records * point / points..records * (point + 1) / points {
-            drop(producer.send(Record::new(value.clone(), 1).with_key(number.to_string()).into()).await?);
+            drop(
+                producer
+                    .send(Record::new(values[number as usize % VALUES].clone(), 1).with_key(number.to_string()).into())
+                    .await?,
+            );
         }
         producer.flush().await?;
         let round = client.archive(ArchiveRequest::Now).await?.next_round;
