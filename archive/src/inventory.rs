@@ -72,19 +72,23 @@ impl Needs {
 pub type Inventory = BTreeMap<PartitionId, Needs>;
 
 impl Archives {
-    /// Checks that the objects exist which a point needs for one topic, or for all.
+    /// Checks the objects that a point needs for one topic, or for all. With `scrubs`, it also reads as many as one scrub does.
     ///
     /// # Errors
-    /// If one does not, or the store fails.
+    /// If one is missing or damaged, or the store fails.
     pub async fn check_objects(
         &self,
         archive: &Archive,
         point: PointName,
         topic: Option<TopicId>,
+        scrubs: bool,
     ) -> Result<(), ArchiveError> {
         let is_wanted = |partition: PartitionId| topic.is_none_or(|topic| topic == partition.topic);
         let snapshot = archive.snapshot(point, is_wanted).await?;
-        let inventory = self.inventory(archive, (&snapshot.contents.tracks, &snapshot.pieces), is_wanted).await?;
+        let mut inventory = self.inventory(archive, (&snapshot.contents.tracks, &snapshot.pieces), is_wanted).await?;
+        if scrubs {
+            archive.scrub(&mut inventory, 0, &BTreeSet::new()).await;
+        }
         inventory.values().find_map(Needs::error).cloned().map_or(Ok(()), Err)
     }
 

@@ -158,6 +158,14 @@ impl Archive {
         if point.name == name { Ok((point, hash)) } else { Err(self.damaged(&name.path(), "it was renamed")) }
     }
 
+    /// Returns the number of repairs of the archive before a point.
+    ///
+    /// # Errors
+    /// If the point cannot be read.
+    pub async fn repairs_at(&self, name: PointName) -> Result<u64, ArchiveError> {
+        Ok(self.point(name).await?.0.repairs)
+    }
+
     /// Reads points concurrently, and returns them in the given order.
     pub(crate) fn read_points(&self, names: Vec<PointName>) -> BoxStream<'_, (PointName, ReadPoint)> {
         stream::iter(names)

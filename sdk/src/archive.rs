@@ -107,6 +107,24 @@ impl Client {
         self.router().call_any(self.call("read the progress of the restore"), ask).await
     }
 
+    /// Waits until a restore could undo a trim or the deletion of a topic, and has damaged objects uploaded again. Returns
+    /// false if the backup has not achieved that within the timeout, and true at once if the topic has no backup or is protected.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if the topic does not exist, or the user may not manage it; [`Error::Unreachable`] or
+    /// [`Error::TimedOut`] if no node responds in time.
+    pub async fn back_up_before_deletion(&self, name: &TopicName) -> Result<bool, Error> {
+        let (topic, call) = (self.topic(name).await?.id, self.call(format!("back up topic {name}")));
+        let ask = |api: NodeApi, context| async move {
+            if api.version < RESTORE_PLANS_SINCE {
+                Ok(Err(not_upgraded()))
+            } else {
+                api.back_up_topic(context, topic).await
+            }
+        };
+        self.router().call_any(call.about(Place::of_topic(name)).held(), ask).await
+    }
+
     /// Returns the timeline of a topic, which shows whether a stored offset has survived its restores and recoveries.
     ///
     /// # Errors

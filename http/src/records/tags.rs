@@ -59,7 +59,7 @@ impl Tags {
             let list: Vec<_> = lines.join(",").split(',').filter_map(convert).collect();
             if list.is_empty() && name == IF_MATCH {
                 return Err(conditions::failed(
-                    "the topic was restored or recovered, and this ETag may be that of a lost record: read again and send the new ETag, or send an offset without quotes",
+                    "the topic was restored or recovered, and this ETag may be that of a lost record: read again and send the new ETag",
                 ));
             }
             headers.insert(

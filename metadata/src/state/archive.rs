@@ -308,6 +308,11 @@ impl Catalog {
         );
     }
 
+    /// Skips topic IDs, so that two restores of one point give their new topics different ones.
+    pub fn skip_topic_ids(&mut self, count: u32) {
+        self.next_topic += u64::from(count);
+    }
+
     /// Returns true if the cluster required no authentication.
     #[must_use]
     pub fn is_open(&self) -> bool {

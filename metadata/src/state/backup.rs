@@ -73,6 +73,12 @@ impl MetadataState {
         self.timelines.get(&topic)
     }
 
+    /// In a restored cluster, a new topic has a history of its own, because the lost cluster may have had one with its name.
+    pub(super) fn first_timeline(&self, topic: TopicId) -> Option<Row> {
+        let timeline = || Some(Arc::new(Timeline::default().restored(topic.0, &[])));
+        (!self.ancestors.is_empty()).then(|| Row::Timeline { topic, timeline: timeline() })
+    }
+
     pub(super) fn change_backup(
         &mut self,
         change: &BackupChange,

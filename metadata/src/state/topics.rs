@@ -115,7 +115,7 @@ impl MetadataState {
         let row =
             TopicRow { id: topic, name: name.clone(), config, created_at: index, partitions, moved: BTreeSet::new() };
         let mut rows = vec![Row::Counters(counters), Row::Stream(name.stream.clone()), Row::Topic(row)];
-        rows.extend(self.options_row(topic, options));
+        rows.extend(self.options_row(topic, options).into_iter().chain(self.first_timeline(topic)));
         self.load(rows.clone());
         Ok((MetadataReply::TopicCreated { topic }, rows))
     }

@@ -57,6 +57,7 @@ pub(crate) fn check<E>(
         Call::CompactionInfo { request } => topic(request.topic, TopicAccess::See),
         Call::Compact { request } => topic(request.topic, TopicAccess::Manage),
         Call::Erasure { request } => topic(request.topic, TopicAccess::Manage),
+        Call::BackUpTopic { topic: id } => topic(*id, TopicAccess::Manage),
         Call::Trim { request } => topic(request.topic, TopicAccess::Manage),
         Call::DeleteTopic { request } => {
             require(Requirement::Topic { id: request.id, named: Some(&request.name), access: TopicAccess::Manage })
@@ -163,7 +164,8 @@ macro_rules! with_all_calls {
             ReleaseProducer FetchAny Security Authority Certificate ChangeAuthority
             CreateTopicWithOptions AlterTopicWithOptions TopicOptions FetchSparse Compact CompactionInfo Erasure
             TransactionsTopic CoordinateTransaction ProduceInTransaction CommitInTransaction FetchUncommitted PartitionTransactions
-            PendingOffsets ReadKey ProduceIf KeyIndex Archive RestoreTopic Healing Restore RestorePeriods RestoreProgress Timeline)
+            PendingOffsets ReadKey ProduceIf KeyIndex Archive RestoreTopic Healing Restore RestorePeriods RestoreProgress Timeline
+            BackUpTopic)
     };
 }
 

@@ -10,6 +10,7 @@ use quorate_metadata::{GroupAccess, MetadataState, TopicRow};
 use quorate_node_broker::{
     access,
     admin::{self, certificates, recovery, security},
+    archive,
     coordinators::{self, Connection},
     key_reads,
     partitions::{
@@ -220,7 +221,7 @@ impl QuorateApi for Server {
 
     async fn delete_topic(self, context: Context, request: DeleteTopicRequest) -> Result<u64, ApiError> {
         let (session, deadline) = (&self.session, work_until(context.deadline));
-        Box::pin(session.broker.archive.back_up_before_deletion(session.member()?, request.id, deadline)).await;
+        session.broker.archive.back_up(session.member()?, request.id, false, archive::backup_deadline(deadline)).await;
         admin::delete_topic(session.member()?, &session.access, request, deadline).await
     }
 
@@ -332,8 +333,12 @@ impl QuorateApi for Server {
         Box::pin(session.broker.archive.restore(session.member()?, &session.access, request, deadline)).await
     }
 
+    async fn back_up_topic(self, context: Context, topic: TopicId) -> Result<bool, ApiError> {
+        Ok(self.session.broker.archive.back_up(self.session.member()?, topic, true, work_until(context.deadline)).await)
+    }
+
     async fn restore_periods(self, _: Context, topic: Option<TopicName>) -> Result<Vec<RestorePeriod>, ApiError> {
-        Box::pin(quorate_node_broker::archive::periods_of_cluster(self.session.member()?, topic)).await
+        Box::pin(archive::periods_of_cluster(self.session.member()?, topic)).await
     }
 
     async fn restore_progress(self, _: Context, topic: Option<TopicName>) -> Result<(u64, u64), ApiError> {

@@ -326,5 +326,10 @@ service! {
             _ = request;
             Ok(Timeline::default())
         }
+        /// Since version 17: waits for a point that can restore a topic. False if it needs one, and there is none in time.
+        fn back_up_topic(_api, _context, topic: TopicId) -> bool {
+            _ = topic;
+            Err(no_archive())
+        }
     }
 }

@@ -91,7 +91,7 @@ impl Health {
                             .to_owned(),
                     ),
                     remedy: Some("fix the failure of the restore, which the nodes report".to_owned()),
-                    command: Some("quorate archive status".to_owned()),
+                    command: Some("quorate cluster health --watch".to_owned()),
                     last_resort: None,
                     ..trouble
                 }

@@ -14,11 +14,7 @@ use crate::harness::eventually;
 
 /// Reads the objects that a point needs. One scrub covers an archive of this size.
 pub(super) async fn check(archive: &Archive, point: PointName) -> Result<(), String> {
-    let (snapshot, archives) = (archive.snapshot(point, |_| true).await.map_err(text)?, Archives::default());
-    let mut inventory =
-        archives.inventory(archive, (&snapshot.contents.tracks, &snapshot.pieces), |_| true).await.map_err(text)?;
-    archive.scrub(&mut inventory, 0, &BTreeSet::new()).await;
-    inventory.values().find_map(|needs| needs.error()).map_or(Ok(()), |error| Err(text(error)))
+    Archives::default().check_objects(archive, point, None, true).await.map_err(text)
 }
 
 impl Backup<'_> {

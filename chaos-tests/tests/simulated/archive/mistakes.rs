@@ -17,7 +17,7 @@ async fn a_deleted_topic_is_complete_and_is_found_behind_its_successor() {
     let periods = source.client.restore_periods(Some(&name("orders"))).await.unwrap();
     assert_eq!(periods.iter().map(|period| period.has_ended).collect::<Vec<_>>(), [true, false]);
     let plan = source.plan(request("orders", "back")).await.unwrap();
-    assert!(plan.warnings[0].ends_with(&quorate_cluster_config::moment::format(periods[0].last_ms)), "{plan:?}");
+    assert!(plan.warnings[1].ends_with(&quorate_cluster_config::moment::format(periods[0].last_ms)), "{plan:?}");
     assert_eq!(source.restore_topic("orders", "back", Some(periods[0].last_ms)).await.len(), 5);
 }
 
@@ -118,4 +118,33 @@ async fn the_version_of_a_lost_record_conflicts_with_its_successor() {
     let new = append(kept).await.unwrap().unwrap();
     assert_eq!((new.offset, append(lost).await), (lost.unwrap().offset, Err(Some(ErrorCode::EndOffsetMismatch))));
     append(new.to_string().parse().ok()).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deletion_can_wait_for_a_repair_and_learns_of_a_failure() {
+    let source = Source::with(1, &["orders"], HOUR, &[]).await;
+    append(&source.client, "orders", 0..5).await;
+    until("the first upkeep", WITHIN, async || source.objects("summaries").pop().ok_or(String::new())).await;
+    source.point(ArchiveRequest::Now).await;
+    source.objects("packs").iter().for_each(|path| fs::write(path, "damaged").unwrap());
+    assert!(source.client.back_up_before_deletion(&name("orders")).await.unwrap());
+    assert_eq!(source.restore_topic("orders", "copy", None).await.len(), 5);
+    fs::rename(&source.directory, source.archive.path().join("unmounted")).unwrap();
+    assert!(!source.client.back_up_before_deletion(&name("orders")).await.unwrap());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_topics_of_a_restored_cluster_accept_no_positions_of_other_clusters() {
+    let source = Source::with(1, &["orders"], HOUR, &[]).await;
+    let point = source.point(ArchiveRequest::Now).await;
+    let (mut ids, mut histories) = (Vec::new(), vec![0]);
+    for _ in 0..2 {
+        let (_cluster, client) = source.restore(1, &point).await;
+        let config = TopicConfig { replication_factor: 1, ..TopicConfig::default() };
+        let late = client.create_topic(&name("late"), config).await.unwrap();
+        let timeline = client.timeline(&late).await.unwrap();
+        assert!(!ids.contains(&late.id) && histories.iter().all(|other| !timeline.contains(*other, 0, 1)));
+        ids.push(late.id);
+        histories.push(timeline.id());
+    }
 }

@@ -241,3 +241,20 @@ async fn a_commit_that_hangs_in_a_topic_without_a_backup_does_not_prevent_whole_
     source.point(ArchiveRequest::Now).await;
     assert_eq!(source.restore_topic("orders", "copy", None).await.len(), 1);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_loss_of_a_deleted_topic_is_reported() {
+    let source = Source::with(1, &["orders"], 60 * SECOND, &[]).await;
+    append(&source.client, "orders", 0..70).await;
+    source.client.delete_topic(&name("orders")).await.unwrap();
+    source.point(ArchiveRequest::Now).await;
+    fs::remove_file(&source.objects("chunks")[0]).unwrap();
+    assert!(wait_for_condition(&source.client, "archive_damaged").await.contains("former topic orders"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slow_round_is_reported_before_it_ends() {
+    let source = Source::compacted(HOUR, &[("QUORATE_ARCHIVE__BYTES_PER_SECOND", "50KiB")]).await;
+    source.put(0..30, &"x".repeat(100_000)).await;
+    assert!(wait_for_condition(&source.client, "archive_behind").await.contains("is slow"));
+}

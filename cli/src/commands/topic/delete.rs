@@ -1,12 +1,13 @@
 //! `quorate topic delete`
 
 use clap::Args;
+use quorate::{Client, TopicName};
 use quorate_views::TopicDeletedView;
 
 use crate::args::TopicArg;
 use crate::confirm;
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Failure, warn};
 use crate::output::View;
 
 #[derive(Debug, Args)]
@@ -21,15 +22,26 @@ pub(crate) struct DeleteArgs {
 
 pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), Failure> {
     let name = args.topic.topic;
+    let not_done = format!("topic {name} was not deleted");
     if !args.yes {
-        let (question, not_done) =
-            (format!("Delete topic {name} and all of its records?"), format!("topic {name} was not deleted"));
-        confirm::ask(&question, &not_done)?;
+        confirm::ask(&format!("Delete topic {name} and all of its records?"), &not_done)?;
     }
-    let context = context.renewed();
-    let client = context.connect().await?;
-    context.within("deleting the topic", client.delete_topic(&name)).await?;
+    let client = context.renewed().connect().await?;
+    back_up(&client, &name, args.yes, &not_done).await?;
+    context.renewed().within("deleting the topic", client.delete_topic(&name)).await?;
     context.show(&TopicDeletedView { deleted: name.to_string() })
+}
+
+/// Warns, and asks again, if a restore may not be able to undo a deletion.
+pub(super) async fn back_up(client: &Client, name: &TopicName, yes: bool, not_done: &str) -> Result<(), Failure> {
+    // The deletion reports a refusal, unless the node only runs an older build.
+    if let Ok(true) | Err(quorate::Error::Refused { .. }) = client.back_up_before_deletion(name).await {
+        return Ok(());
+    }
+    warn(&format!(
+        "the backup may lack records of topic {name}, so a restore may not bring them back; see `quorate archive status`"
+    ));
+    if yes { Ok(()) } else { confirm::ask("Delete them anyway?", not_done) }
 }
 
 impl View for TopicDeletedView {

@@ -99,6 +99,9 @@ pub(crate) async fn run(context: &Context, args: TrimArgs) -> Result<(), Failure
             format!("Delete {up_to}{records} before offset {before} of partition {partition} of topic {topic}?");
         confirm::ask(&question, &not_done)?;
     }
+    if before > first {
+        super::delete::back_up(&client, &topic, yes, &not_done).await?;
+    }
     let context = context.renewed();
     let log_start_offset = context.within("trimming the partition", client.trim(&topic, partition, before)).await?;
     context.show(&TrimmedView { topic: topic.to_string(), partition, log_start_offset })

@@ -3,15 +3,14 @@
 use std::{ops::RangeInclusive, sync::Arc, time::Duration};
 
 use quorate_archive::Report;
-use quorate_cluster_config::TopicId;
 use quorate_metadata::{ArchiveSchedule, BackupChange, MetadataCommand, RestoreRow};
 use quorate_node_cluster::Member;
 use quorate_protocol::{ApiError, ArchivePoint, ArchiveRequest, ArchiveStatus, ArchiveVerification, ErrorCode};
 use quorate_raft::WallClock;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::{
-    ArchiveService, archives,
+    ArchiveService,
     calls::{CALL_TIMEOUT, Request, Response},
     invalid, own_archive,
     restore::available_partitions,
@@ -28,13 +27,6 @@ const MARKER_TIMEOUT: Duration = Duration::from_secs(5);
 const DAY: Duration = Duration::from_secs(86_400);
 const INTERVAL_BOUNDS: RangeInclusive<Duration> = Duration::from_secs(1)..=DAY;
 const KEEP_BOUNDS: RangeInclusive<Duration> = Duration::from_secs(10)..=DAY.saturating_mul(3_650);
-/// The longest time that the deletion of a topic waits for a point, and the interval at which it asks.
-const DELETION_WAIT_MAX: Duration = Duration::from_secs(10);
-const POLL_INTERVAL: Duration = Duration::from_millis(25);
-/// The pause before it asks for another point, if an object is missing.
-const REPAIR_PAUSE: Duration = Duration::from_secs(1);
-/// It does not wait if rounds have failed for this long.
-const FAILING_AFTER: Duration = Duration::from_secs(60);
 
 /// Converts a report for clients.
 #[must_use]
@@ -111,6 +103,9 @@ impl ArchiveService {
                 .ok_or_else(|| invalid("the archive is disabled; run `quorate archive enable`"))?;
         } else if action.is_some() {
             own_archive(member).map_err(invalid)?;
+            if !member.metadata.state().archived_clusters(member.identity.cluster).contains(&member.identity.cluster) {
+                return Err(invalid("the restored cluster has no backup yet; run `quorate archive enable`"));
+            }
         }
         if request == ArchiveRequest::Repair {
             execute(member, access, MetadataCommand::RepairArchive, deadline).await?;
@@ -128,7 +123,7 @@ impl ArchiveService {
         status
     }
 
-    async fn ask_leader(
+    pub(super) async fn ask_leader(
         self: &Arc<Self>,
         member: &Arc<Member>,
         request: ArchiveRequest,
@@ -138,50 +133,6 @@ impl ArchiveService {
             Response::Status(status) => Ok(*status),
             other => Err(format!("unexpected response {other:?}")),
         }
-    }
-
-    /// Waits briefly for a point, so that a restore can undo the deletion of a topic. Returns false if the topic needs none.
-    pub async fn back_up_before_deletion(
-        self: &Arc<Self>,
-        member: &Arc<Member>,
-        topic: TopicId,
-        deadline: Instant,
-    ) -> bool {
-        let state = member.metadata.state();
-        let options = state.topic_options(topic);
-        if state.archive().schedule.is_none() || !options.is_archived() || options.is_protected() {
-            return false;
-        }
-        let point = async {
-            let archive = own_archive(member)?;
-            loop {
-                self.wait_for_point(member).await?;
-                let Some(point) = archive.newest(|_| true, |_| true).await.map_err(text)? else { return Ok(()) };
-                match archives(member).check_objects(&archive, point, Some(topic)).await {
-                    // This is the last chance to upload a lost object again.
-                    Err(error) if error.is_damage() => drop(self.report(member, &error)),
-                    checked => return checked.map_err(text),
-                }
-                sleep(REPAIR_PAUSE).await;
-            }
-        };
-        // The backup must not prevent a deletion. A restore says where it ends.
-        drop(timeout(DELETION_WAIT_MAX.min((deadline - Instant::now()) * 2 / 3), point).await);
-        true
-    }
-
-    /// Requests a whole point and waits for it, unless the backup is failing.
-    async fn wait_for_point(self: &Arc<Self>, member: &Arc<Member>) -> Result<(), String> {
-        let mut status = self.ask_leader(member, ArchiveRequest::Now).await?;
-        let (round, is_old) = (status.next_round, status.point.as_ref().is_none_or(|point| point.age > FAILING_AFTER));
-        if let Some(error) = status.error.take_if(|_| is_old) {
-            return Err(error);
-        }
-        while status.point.is_none_or(|point| point.round < round) {
-            sleep(POLL_INTERVAL).await;
-            status = self.ask_leader(member, ArchiveRequest::Status).await?;
-        }
-        Ok(())
     }
 
     /// Creates the archive, and checks that all nodes see it. Returns true if it has no point.

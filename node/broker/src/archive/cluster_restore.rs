@@ -143,6 +143,7 @@ async fn begin(member: &Arc<Member>) -> Result<(), String> {
     });
     let descent = (cluster, timelines.collect());
     catalog.descend(member.metadata.state().tracks_backup().ok().map(|()| descent));
+    catalog.skip_topic_ids(rand::random_range(0..1 << 28));
     let (source, live) = (RestoreSource { cluster, round }, member.nodes_for_new_partitions().await);
     let command = MetadataCommand::RestoreCluster { source, catalog, live };
     let command = with_audit_record(member, (None, String::new()), command);

@@ -6,7 +6,7 @@
 //! * `tiering.rs`: the task that lets the entries of tiered topics leave the disks.
 //! * `cluster_restore.rs` and `topic_restore.rs` choose a point, which `plan.rs` checks and describes. `restore.rs` builds the
 //!   logs of replicas from it, and `offsets.rs` restores groups.
-//! * `admin.rs` and `periods.rs`: the other requests of clients.
+//! * `admin.rs`, `deletion.rs` and `periods.rs`: the other requests of clients.
 
 mod access;
 mod admin;
@@ -14,6 +14,7 @@ mod calls;
 mod cluster_restore;
 mod collect;
 mod cut;
+mod deletion;
 mod head;
 mod offsets;
 mod periods;
@@ -43,6 +44,7 @@ use crate::{coordinators::Coordinators, transaction_service::TransactionService}
 pub use admin::verification;
 pub(crate) use calls::has_runs;
 pub use cluster_restore::{only_source, plan_for_cluster};
+pub use deletion::backup_deadline;
 pub use periods::{periods, periods_of_cluster};
 
 /// This node's part in backups, restores and tiering.

@@ -40,9 +40,9 @@ pub async fn periods(
     whole.sort_by_key(|(_, [last, _])| last.round);
     for (period, ends) in whole.into_iter().rev().take(CHECKED_MAX) {
         for point in *ends {
-            match archives.check_objects(archive, point, period.topic.as_ref().map(|(_, id)| *id)).await {
+            match archives.check_objects(archive, point, period.topic.as_ref().map(|(_, id)| *id), false).await {
                 // It may have expired meanwhile.
-                Err(error) if archive.horizon().await? <= point.round => {
+                Err(error) if error.is_damage() && archive.horizon().await? <= point.round => {
                     period.damage =
                         Some(format!("the point of {} cannot be restored: {error}", moment::format(point.time_ms)));
                     break;

@@ -8,7 +8,7 @@ use quorate_metadata::{ArchivedTopic, Catalog};
 use quorate_protocol::{RestorePlan, decode};
 
 /// A point that is this much older than the requested time gets a warning.
-const GAP_MAX_MS: i64 = 60_000;
+const GAP_MAX_MS: i64 = 1_000;
 
 pub(super) fn catalog(bytes: &[u8]) -> Result<Catalog, String> {
     decode(bytes).map_err(|error| format!("cannot read the catalog of the point: {error}; it may need a newer build"))
@@ -21,7 +21,7 @@ pub(super) fn topics_of(bytes: &[u8]) -> Result<BTreeMap<TopicId, TopicName>, St
     Ok(topics.map(|topic| (topic.id, topic.name)).collect())
 }
 
-/// Returns a warning if a point is far older than the requested time, or if that time may be the truncated one of a later point.
+/// Returns a warning if a point is older than the requested time, or if that time may be the truncated one of a later point.
 pub(super) async fn time_warning(
     archive: &Archive,
     point: PointName,

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    pin::pin,
     sync::Arc,
     time::Duration,
 };
@@ -13,7 +14,7 @@ use quorate_protocol::{ArchivePoint, ArchiveVerification};
 use quorate_raft::{Role, WallClock};
 use tokio::{
     task::JoinSet,
-    time::{Instant, timeout},
+    time::{Instant, timeout, timeout_at},
 };
 
 use super::{
@@ -32,6 +33,8 @@ use super::{
 const TICK: Duration = Duration::from_millis(500);
 /// The number of intervals without a whole point after which the archive is behind.
 const INTERVALS_BEHIND: u32 = 6;
+/// The time after which that is reported without waiting for the error of the round.
+const SLOW_ROUND: Duration = Duration::from_secs(10);
 const UPKEEP_INTERVAL_MAX: Duration = Duration::from_secs(3_600);
 /// The delay of a term's first upkeep, which finds the damage again that the last leader knew.
 const FIRST_UPKEEP_AFTER: Duration = Duration::from_secs(10);
@@ -47,6 +50,8 @@ pub(super) enum Finder {
     Sweep,
     /// Damage that only earlier points have.
     Recent,
+    /// Damage in the backup of a deleted topic.
+    Deleted,
 }
 
 /// The state of the archive in one term of the metadata leader.
@@ -73,6 +78,13 @@ pub(super) struct Progress {
 /// Returns the term in which this node leads the metadata group.
 pub(super) fn led_term(member: &Member) -> Option<u64> {
     Some(member.metadata.raft().status()).filter(|status| status.role == Role::Leader).map(|status| status.term)
+}
+
+fn report_behind(member: &Member, why: Option<&str>) {
+    member.set_notice(
+        "archive_behind",
+        why.map(|why| format!("the archive gets no whole points, so the backup is aging: {why}")),
+    );
 }
 
 impl Progress {
@@ -123,7 +135,7 @@ impl ArchiveService {
             }
             if let Some(term) = member.metadata.state().archive().schedule.and_then(|_| led_term(&member)) {
                 self.lead(&member, term).await;
-                member.set_notice("archive_behind", None);
+                report_behind(&member, None);
             }
         }
     }
@@ -138,18 +150,27 @@ impl ArchiveService {
             if is_requested || last_began.elapsed() >= schedule.interval {
                 (last_began, rounds) = (Instant::now(), rounds + 1);
                 let spread = if is_requested { Duration::ZERO } else { schedule.interval * 3 / 4 };
-                let result = self.round(member, term, (schedule, spread), &mut head).await;
+                let behind_at = last_whole + schedule.interval * INTERVALS_BEHIND;
+                let mut round = pin!(self.round(member, term, (schedule, spread), &mut head));
+                let result = match timeout_at(behind_at.max(last_began + SLOW_ROUND), &mut round).await {
+                    Ok(result) => result,
+                    Err(_) => {
+                        let why = self
+                            .progress
+                            .lock()
+                            .error
+                            .get_or_insert_with(|| "the store or the upload is slow".to_owned())
+                            .clone();
+                        report_behind(member, Some(&why));
+                        round.await
+                    }
+                };
                 let mut progress = self.progress.lock();
                 progress.error = result.as_ref().err().cloned();
                 if let Ok(point) = result {
                     (progress.point, last_whole) = (Some((point, last_began)), last_began);
                 }
-                let behind =
-                    progress.error.as_ref().filter(|_| last_whole.elapsed() >= schedule.interval * INTERVALS_BEHIND);
-                member.set_notice(
-                    "archive_behind",
-                    behind.map(|why| format!("the archive gets no whole points, so the backup is aging: {why}")),
-                );
+                report_behind(member, progress.error.as_deref().filter(|_| Instant::now() >= behind_at));
             }
             if let Some(Ok(findings)) = upkeep.try_join_next()
                 && let Some(head) = &mut head
@@ -167,7 +188,7 @@ impl ArchiveService {
                 (last_upkeep, upkeep_after, rounds) = (Instant::now(), UPKEEP_INTERVAL_MAX, 0);
                 let interval = UPKEEP_INTERVAL_MAX.min(schedule.keep / 4).min(schedule.interval * FULL_EVERY_POINTS);
                 let turn = member.clock.now_ms().unsigned_abs() / (interval.as_millis() as u64).max(1);
-                upkeep.spawn(self.clone().upkeep(member.clone(), newest.clone(), (term, turn)));
+                upkeep.spawn(self.clone().upkeep(member.clone(), newest.clone(), (term, turn), !is_due));
             }
 
             let wait = TICK.min(schedule.interval.saturating_sub(last_began.elapsed()));

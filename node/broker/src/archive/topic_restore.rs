@@ -35,11 +35,7 @@ fn advice(name: &TopicName) -> String {
 }
 
 /// Returns `None` if an earlier archive may have the topic.
-async fn choose_in(
-    member: &Member,
-    archive: Archive,
-    request: &RestoreTopicRequest,
-) -> Result<Option<Choice>, ArchiveError> {
+async fn choose_in(archive: Archive, request: &RestoreTopicRequest) -> Result<Option<Choice>, ArchiveError> {
     let (RestoreTopicRequest { name, time_ms, allows_partial, .. }, mut warnings) = (request, Vec::new());
     let only_partial =
         || ArchiveError::NotFound(format!("only partial points have topic {name}; use one with --partial"));
@@ -55,13 +51,10 @@ async fn choose_in(
         let Some(topic) = all.pop() else { return Ok(None) };
         let whole = topic.last_whole.filter(|point| point.round >= horizon);
         (newest, point) = (topic.last, if *allows_partial { topic.last } else { whole.ok_or_else(only_partial)? });
-        let state = member.metadata.state();
-        if topic.has_ended || state.topic(topic.id).is_none() || state.archive().schedule.is_none() {
-            let time = moment::format(point.time_ms);
-            warnings.push(format!(
-                "the backup of topic {name} ends at {time}; any records that it acknowledged later are missing"
-            ));
-        }
+        let time = moment::format(point.time_ms);
+        warnings.push(format!(
+            "the backup of topic {name} ends at {time}; any records that it acknowledged later are missing"
+        ));
         if let Some(earlier) = all.iter().rfind(|earlier| earlier.id != topic.id) {
             let time = moment::format(earlier.last_whole.unwrap_or(earlier.last).time_ms);
             warnings.push(format!("an earlier topic {name} was deleted, and this is a later one; to restore the deleted one, add --to {time}"));
@@ -92,7 +85,7 @@ async fn choose(member: &Member, request: &RestoreRequest) -> Result<Choice, Str
         let archive = archive_of(member, cluster)
             .await
             .map_err(|why| if cluster == own { why } else { format!("{absent}, and {why}") })?;
-        if let Some(choice) = choose_in(member, archive, &request.topic).await.map_err(text)? {
+        if let Some(choice) = choose_in(archive, &request.topic).await.map_err(text)? {
             return Ok(choice);
         }
     }

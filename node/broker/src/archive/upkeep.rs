@@ -3,7 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_archive::{Archive, ArchiveError, Inventory, PointName, Snapshot, Track};
+use quorate_archive::{Archive, ArchiveError, Inventory, Lifetime, PointName, Snapshot, Track};
 use quorate_metadata::Catalog;
 use quorate_node_cluster::Member;
 use quorate_raft::{WallClock, is_due};
@@ -24,6 +24,8 @@ use super::{
 /// A node reports this many objects in this time, and each once. A restore that fails keeps meeting them.
 const REPORTED_MAX: usize = 16;
 const REPORT_INTERVAL: Duration = Duration::from_secs(600);
+/// The number of deleted topics that one upkeep checks.
+const DELETED_PER_TURN: usize = 8;
 
 /// The objects that a point needs.
 pub(super) struct Findings {
@@ -54,6 +56,24 @@ async fn check_before(member: &Member, archive: &Archive, newest: &Snapshot) -> 
     inventory.into_values().find_map(|needs| needs.pack_error).map_or(Ok(()), Err)
 }
 
+/// Checks the last points of some topics that the newest point no longer has. Returns the first damage.
+async fn check_deleted(member: &Member, archive: &Archive, topics: Vec<Lifetime>, turn: u64) -> Option<String> {
+    let ended: Vec<_> = topics.iter().filter(|topic| topic.has_ended).collect();
+    let turns = ended.len().div_ceil(DELETED_PER_TURN).max(1) as u64;
+    for topic in ended.chunks(DELETED_PER_TURN).nth((turn % turns) as usize)? {
+        // A repair acknowledges the damage of earlier points.
+        if let Some(point) = topic.last_whole
+            && let Err(error) = archives(member).check_objects(archive, point, Some(topic.id), false).await
+            && error.is_damage()
+            && archive.horizon().await.ok()? <= point.round
+            && archive.repairs_at(point).await == Ok(member.metadata.state().archive().repairs)
+        {
+            return Some(format!("{error}, which the last point of the former topic {} needs", topic.name));
+        }
+    }
+    None
+}
+
 impl ArchiveService {
     /// `turn` selects the objects that are read in full.
     pub(super) async fn upkeep(
@@ -61,6 +81,7 @@ impl ArchiveService {
         member: Arc<Member>,
         newest: Snapshot,
         (term, turn): (u64, u64),
+        is_requested: bool,
     ) -> Findings {
         let inventory = async {
             let archive = own_archive(&member).map_err(ArchiveError::NotFound)?;
@@ -69,12 +90,19 @@ impl ArchiveService {
             }
             // Searches trust the last point of a summary, so it must be one that the next leader continues.
             let is_recorded = recorded_point(&member).is_some_and(|point| point.round >= newest.name.round);
-            if is_recorded
-                && member.refresh_metadata(CALL_TIMEOUT).await
-                && led_term(&member) == Some(term)
-                && let Err(error) = archive.lifetimes(topics_of, Some(newest.name.round)).await
-            {
-                tracing::warn!(%error, "cannot summarize the points of the archive");
+            let may_summarize =
+                is_recorded && member.refresh_metadata(CALL_TIMEOUT).await && led_term(&member) == Some(term);
+            let summarized = if may_summarize {
+                archive.lifetimes(topics_of, Some(newest.name.round)).await
+            } else {
+                Ok(Vec::new())
+            };
+            let topics =
+                summarized.inspect_err(|error| tracing::warn!(%error, "cannot summarize the points of the archive"));
+            // A repair of the newest point must not wait for these checks.
+            if !is_requested {
+                let damage = check_deleted(&member, &archive, topics.unwrap_or_default(), turn).await;
+                self.progress.lock().set_damage(Finder::Deleted, damage);
             }
             let damage = check_before(&member, &archive, &newest).await.err().filter(ArchiveError::is_damage);
             self.progress

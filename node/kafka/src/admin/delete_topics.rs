@@ -6,7 +6,10 @@ use quorate_kafka_protocol::{
     ApiKey,
     messages::{DeleteTopicsRequest, DeleteTopicsRequestTopic, DeleteTopicsResponse, DeleteTopicsResponseTopic},
 };
-use quorate_node_broker::{admin, archive::ArchiveService};
+use quorate_node_broker::{
+    admin,
+    archive::{ArchiveService, backup_deadline},
+};
 use quorate_node_cluster::Member;
 use quorate_protocol::DeleteTopicRequest;
 use tokio::time::Instant;
@@ -26,10 +29,9 @@ pub(crate) async fn handle(
     let named = |name| DeleteTopicsRequestTopic { name: Some(name), ..DeleteTopicsRequestTopic::default() };
     // Older versions have only a list of names.
     let requested = request.topics.into_iter().chain(request.topic_names.into_iter().map(named));
-    // One point covers all topics.
-    let (mut responses, mut archive) = (Vec::new(), Some(archive));
+    let (mut responses, backup) = (Vec::new(), (archive, backup_deadline(deadline)));
     for topic in requested {
-        let deleted = delete(&mut archive, member, names, &topic, deadline).await;
+        let deleted = delete(backup, member, names, &topic, deadline).await;
         responses.push(match deleted {
             Ok((name, topic_id)) => {
                 DeleteTopicsResponseTopic { name: Some(name), topic_id, ..DeleteTopicsResponseTopic::default() }
@@ -47,7 +49,7 @@ pub(crate) async fn handle(
 
 /// Deletes a topic and returns its client-visible name and its UUID.
 async fn delete(
-    archive: &mut Option<&Arc<ArchiveService>>,
+    (archive, backup_deadline): (&Arc<ArchiveService>, Instant),
     member: &Arc<Member>,
     names: &Names,
     requested: &DeleteTopicsRequestTopic,
@@ -59,11 +61,7 @@ async fn delete(
     let request = DeleteTopicRequest { id: topic.id, name: topic.name.clone() };
     let uuid = names.uuid(&state, topic.id);
     let name = requested.name.clone().or_else(|| names.visible_name(&topic.name)).unwrap_or_default();
-    if let Some(service) = archive
-        && Box::pin(service.back_up_before_deletion(member, topic.id, deadline)).await
-    {
-        *archive = None;
-    }
+    archive.back_up(member, topic.id, false, backup_deadline).await;
     let deleted = admin::delete_topic(member, names.access(), request, deadline).await;
     deleted.map_err(|error| KafkaError::of_deletion(error, &member.metadata.state(), topic.id))?;
     Ok((name, uuid))

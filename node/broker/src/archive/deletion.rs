@@ -1,0 +1,75 @@
+//! The last backup of a topic before its records are deleted. A failure never prevents the deletion.
+
+use std::{sync::Arc, time::Duration};
+
+use quorate_cluster_config::TopicId;
+use quorate_node_cluster::Member;
+use quorate_protocol::ArchiveRequest;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::{ArchiveService, archives, own_archive, text};
+
+/// The longest time that a request to delete topics waits for the backup.
+const WAIT_MAX: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// The pause before another point is requested, if an object is missing.
+const REPAIR_PAUSE: Duration = Duration::from_secs(1);
+/// Nothing waits if rounds have failed for this long.
+const FAILING_AFTER: Duration = Duration::from_secs(60);
+
+/// Returns the time until which a request to delete topics may wait for the backup.
+#[must_use]
+pub fn backup_deadline(deadline: Instant) -> Instant {
+    Instant::now() + WAIT_MAX.min((deadline - Instant::now()) * 2 / 3)
+}
+
+impl ArchiveService {
+    /// Waits for a point that can restore a topic. Returns false if the topic needs one, and there is none in time.
+    pub async fn back_up(
+        self: &Arc<Self>,
+        member: &Arc<Member>,
+        topic: TopicId,
+        scrubs: bool,
+        deadline: Instant,
+    ) -> bool {
+        let state = member.metadata.state();
+        let (options, is_restoring) = (state.topic_options(topic), state.restores().any(|row| row.topic == topic));
+        if state.archive().schedule.is_none() || !options.is_archived() || options.is_protected() || is_restoring {
+            return true;
+        }
+        let point = Box::pin(async {
+            let archive = own_archive(member)?;
+            loop {
+                self.wait_for_point(member).await?;
+                let point =
+                    archive.newest(|_| true, |_| true).await.map_err(text)?.ok_or("the archive has no point")?;
+                match archives(member).check_objects(&archive, point, Some(topic), scrubs).await {
+                    // This is the last chance to upload it again.
+                    Err(error) if error.is_damage() => drop(self.report(member, &error)),
+                    checked => return checked.map_err(text),
+                }
+                sleep(REPAIR_PAUSE).await;
+            }
+        });
+        let result = timeout_at(deadline, point).await.unwrap_or_else(|_| Err("timed out".to_owned()));
+        result
+            .inspect_err(
+                |error| tracing::warn!(%topic, error, "the backup may lack records that are about to be deleted"),
+            )
+            .is_ok()
+    }
+
+    /// Requests a whole point and waits for it, unless the backup is failing.
+    async fn wait_for_point(self: &Arc<Self>, member: &Arc<Member>) -> Result<(), String> {
+        let mut status = self.ask_leader(member, ArchiveRequest::Now).await?;
+        let (round, is_old) = (status.next_round, status.point.as_ref().is_none_or(|point| point.age > FAILING_AFTER));
+        if let Some(error) = status.error.take_if(|_| is_old) {
+            return Err(error);
+        }
+        while status.point.is_none_or(|point| point.round < round) {
+            sleep(POLL_INTERVAL).await;
+            status = self.ask_leader(member, ArchiveRequest::Status).await?;
+        }
+        Ok(())
+    }
+}
