@@ -7,7 +7,7 @@ In the environment:
     ROWS           some of appends, quiet, replay, restore, aged, resume and busy [all of them]
     RUNS=3         rounds of the latencies and rates; a figure is the median of that many runs
     RESTORE_GIB=10 the size of the large restore; five times as much disk space is needed
-    DAYS=30        the age of the archive of the row `resume`; each day takes about a minute, and 100 MB in /dev/shm
+    DAYS=30        the age of the archive of the row `resume`; each day takes a minute or two, and 100 MB in /dev/shm
     ARCHIVE_DIR    a directory for the archive of the row `appends`, with 3 GB free [on the disk of the nodes]
     BENCH_DIR      a directory on the disk to measure [the system's temporary directory]
 """
