@@ -6,7 +6,7 @@ import re
 import shlex
 import subprocess
 from contextlib import ExitStack, contextmanager
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 
 from archive_tools import HOST, expect, free_ports, run, until
@@ -60,7 +60,7 @@ def restore_clusters(programs, store, work):
         for value in "abc":
             quorate("produce orders", value)
             points.append(json.loads(quorate("archive now --output json"))["point"])
-    time = datetime.fromtimestamp(points[1]["time_ms"] / 1e3, timezone.utc).isoformat(timespec="milliseconds")
+    time = datetime.fromtimestamp(points[1]["time_ms"] / 1e3, UTC).isoformat(timespec="milliseconds")
     dry_run, *commands = (f"quorate-node --config {config} {flags}" for flags in re.findall(r"(?m)^\$ quorate-node (.*)", MANUAL))
     expect("topic orders, end offsets: 3" in run(*shlex.split(dry_run), env=environment), "the dry run has another result")
     for command, values in zip(commands, ("abc", "ab", "a"), strict=True):
