@@ -36,7 +36,8 @@ class DistantStore:
             for side in (client, server):
                 side.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             threading.Thread(target=forward, args=[server.dup(), client.dup()], daemon=True).start()
-            while head := b"".join(itertools.takewhile(bytes.strip, requests)):
+            while lines := list(itertools.takewhile(lambda line: line != b"\r\n", requests)):
+                head = b"".join(lines)
                 length = re.search(rb"(?i)\ncontent-length: *(\d+)", head)
                 body = requests.read(int(length[1]) if length else 0)
                 time.sleep(LATENCY_SECONDS)
