@@ -72,7 +72,7 @@ impl Needs {
 pub type Inventory = BTreeMap<PartitionId, Needs>;
 
 impl Archives {
-    /// Checks the objects that a point needs for one topic, or for all. With `scrubs`, it also reads as many as one scrub does.
+    /// Checks the objects that a point needs for the `wanted` topics. With `scrubs`, it also reads as many as one scrub does.
     ///
     /// # Errors
     /// If one is missing or damaged, or the store fails.
@@ -80,10 +80,10 @@ impl Archives {
         &self,
         archive: &Archive,
         point: PointName,
-        topic: Option<TopicId>,
+        wanted: impl Fn(TopicId) -> bool,
         scrubs: bool,
     ) -> Result<(), ArchiveError> {
-        let is_wanted = |partition: PartitionId| topic.is_none_or(|topic| topic == partition.topic);
+        let is_wanted = |partition: PartitionId| wanted(partition.topic);
         let snapshot = archive.snapshot(point, is_wanted).await?;
         let mut inventory = self.inventory(archive, (&snapshot.contents.tracks, &snapshot.pieces), is_wanted).await?;
         if scrubs {

@@ -107,6 +107,22 @@ async fn the_archive_of_each_release_is_restored() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_deletion_warns_only_if_the_continued_archive_gets_no_point() {
+    let _alone = alone().await;
+    let (files, mut node) = files_of(RELEASES[1]).await;
+    let (_, cli) = start(&mut node).await;
+    let delete = async |timeout| {
+        output(&cli, "topic create scratch --replication-factor 1").await;
+        let ran = cli.run(&["--timeout", timeout, "topic", "delete", "scratch", "--yes"], b"").await;
+        (ran.code, ran.stderr.contains("the backup may lack records of topic scratch"))
+    };
+    assert_eq!(delete("30s").await, (Some(0), false));
+    fs::rename(files.path().join("archive"), files.path().join("unmounted")).unwrap();
+    assert_eq!(delete("4s").await, (Some(0), true));
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_contexts_and_the_local_cluster_of_each_release_are_read() {
     for release in RELEASES {
         let (files, node) = files_of(release).await;

@@ -243,13 +243,23 @@ async fn a_commit_that_hangs_in_a_topic_without_a_backup_does_not_prevent_whole_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_loss_of_a_deleted_topic_is_reported() {
-    let source = Source::with(1, &["orders"], 60 * SECOND, &[]).await;
+async fn the_loss_of_a_deleted_topic_stays_reported_while_others_are_checked() {
+    let topics = ["orders", "a", "b", "c", "d", "e", "f", "g", "h"];
+    let source = Source::with(1, &topics, 80 * SECOND, &[]).await;
     append(&source.client, "orders", 0..70).await;
-    source.client.delete_topic(&name("orders")).await.unwrap();
+    for topic in topics {
+        source.client.delete_topic(&name(topic)).await.unwrap();
+    }
     source.point(ArchiveRequest::Now).await;
     fs::remove_file(&source.objects("chunks")[0]).unwrap();
+    let damage = async || source.client.archive(ArchiveRequest::Status).await.unwrap().damage.ok_or(String::new());
+    until("the loss is found", 60 * SECOND, damage).await;
     assert!(wait_for_condition(&source.client, "archive_damaged").await.contains("former topic orders"));
+    // Longer than the interval of the upkeep.
+    for _ in 0..23 {
+        tokio::time::sleep(SECOND).await;
+        assert!(damage().await.is_ok());
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -24,26 +24,30 @@ pub fn backup_deadline(deadline: Instant) -> Instant {
 }
 
 impl ArchiveService {
-    /// Waits for a point that can restore a topic. Returns false if the topic needs one, and there is none in time.
+    /// Waits for a point that can restore some topics. Returns false if they need one, and there is none in time.
     pub async fn back_up(
         self: &Arc<Self>,
         member: &Arc<Member>,
-        topic: TopicId,
+        topics: &[TopicId],
         scrubs: bool,
         deadline: Instant,
     ) -> bool {
         let state = member.metadata.state();
-        let (options, is_restoring) = (state.topic_options(topic), state.restores().any(|row| row.topic == topic));
-        if state.archive().schedule.is_none() || !options.is_archived() || options.is_protected() || is_restoring {
+        let needs_point = |topic: &TopicId| {
+            let options = state.topic_options(*topic);
+            options.is_archived() && !options.is_protected() && state.restores().all(|row| row.topic != *topic)
+        };
+        let topics: Vec<_> = topics.iter().copied().filter(needs_point).collect();
+        if state.archive().schedule.is_none() || topics.is_empty() {
             return true;
         }
         let point = Box::pin(async {
             let archive = own_archive(member)?;
             loop {
                 self.wait_for_point(member).await?;
-                let point =
-                    archive.newest(|_| true, |_| true).await.map_err(text)?.ok_or("the archive has no point")?;
-                match archives(member).check_objects(&archive, point, Some(topic), scrubs).await {
+                let newest = archive.newest(|_| true, |point| point.is_whole).await.map_err(text)?;
+                let point = newest.ok_or("the archive has no whole point")?;
+                match archives(member).check_objects(&archive, point, |topic| topics.contains(&topic), scrubs).await {
                     // This is the last chance to upload it again.
                     Err(error) if error.is_damage() => drop(self.report(member, &error)),
                     checked => return checked.map_err(text),
@@ -53,9 +57,9 @@ impl ArchiveService {
         });
         let result = timeout_at(deadline, point).await.unwrap_or_else(|_| Err("timed out".to_owned()));
         result
-            .inspect_err(
-                |error| tracing::warn!(%topic, error, "the backup may lack records that are about to be deleted"),
-            )
+            .inspect_err(|error| {
+                tracing::warn!(?topics, error, "the backup may lack records that are about to be deleted")
+            })
             .is_ok()
     }
 

@@ -39,8 +39,9 @@ pub async fn periods(
     let mut whole: Vec<_> = periods.iter_mut().filter(|(period, _)| period.is_whole).collect();
     whole.sort_by_key(|(_, [last, _])| last.round);
     for (period, ends) in whole.into_iter().rev().take(CHECKED_MAX) {
-        for point in *ends {
-            match archives.check_objects(archive, point, period.topic.as_ref().map(|(_, id)| *id), false).await {
+        let is_wanted = |topic| period.topic.as_ref().is_none_or(|(_, id)| *id == topic);
+        for &point in ends.iter().take(period.points as usize) {
+            match archives.check_objects(archive, point, is_wanted, false).await {
                 // It may have expired meanwhile.
                 Err(error) if error.is_damage() && archive.horizon().await? <= point.round => {
                     period.damage =

@@ -8,6 +8,7 @@ use std::{
 };
 
 use quorate_archive::{Archive, ArchiveError, Contents, PointName, Snapshot};
+use quorate_cluster_config::TopicId;
 use quorate_metadata::{ArchiveSchedule, BackupChange, MetadataCommand};
 use quorate_node_cluster::{Member, every};
 use quorate_protocol::{ArchivePoint, ArchiveVerification};
@@ -67,6 +68,8 @@ pub(super) struct Progress {
     pub(super) damage: BTreeMap<Finder, String>,
     /// A point that was the newest one when the store lacked it.
     pub(super) missing_point: Option<PointName>,
+    /// The topic of the damage that [`Finder::Deleted`] has found.
+    pub(super) damaged_topic: Option<TopicId>,
     /// The URLs of damaged objects, which the next upkeep reads.
     pub(super) suspects: BTreeSet<String>,
     pub(super) is_upkeep_requested: bool,

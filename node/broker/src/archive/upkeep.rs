@@ -56,25 +56,38 @@ async fn check_before(member: &Member, archive: &Archive, newest: &Snapshot) -> 
     inventory.into_values().find_map(|needs| needs.pack_error).map_or(Ok(()), Err)
 }
 
-/// Checks the last points of some topics that the newest point no longer has. Returns the first damage.
-async fn check_deleted(member: &Member, archive: &Archive, topics: Vec<Lifetime>, turn: u64) -> Option<String> {
-    let ended: Vec<_> = topics.iter().filter(|topic| topic.has_ended).collect();
-    let turns = ended.len().div_ceil(DELETED_PER_TURN).max(1) as u64;
-    for topic in ended.chunks(DELETED_PER_TURN).nth((turn % turns) as usize)? {
-        // A repair acknowledges the damage of earlier points.
-        if let Some(point) = topic.last_whole
-            && let Err(error) = archives(member).check_objects(archive, point, Some(topic.id), false).await
-            && error.is_damage()
-            && archive.horizon().await.ok()? <= point.round
-            && archive.repairs_at(point).await == Ok(member.metadata.state().archive().repairs)
-        {
-            return Some(format!("{error}, which the last point of the former topic {} needs", topic.name));
-        }
-    }
-    None
+/// Returns the damage in the last point of a topic that the newest point no longer has.
+async fn damage_of(member: &Member, archive: &Archive, topic: &Lifetime) -> Result<Option<String>, ArchiveError> {
+    let Some(point) = topic.last_whole else { return Ok(None) };
+    let error = match archives(member).check_objects(archive, point, |id| id == topic.id, false).await {
+        Err(error) if error.is_damage() => error,
+        checked => return checked.map(|()| None),
+    };
+    // A repair acknowledges the damage of earlier points.
+    let is_needed = archive.horizon().await? <= point.round
+        && archive.repairs_at(point).await == Ok(member.metadata.state().archive().repairs);
+    Ok(is_needed.then(|| format!("{error}, which the last point of the former topic {} needs", topic.name)))
 }
 
 impl ArchiveService {
+    /// Checks some former topics, beginning with the one whose damage is being reported. A failure changes nothing.
+    async fn check_deleted(&self, member: &Member, archive: &Archive, mut topics: Vec<Lifetime>, turn: u64) {
+        topics.retain(|topic| topic.has_ended);
+        let (reported, turns) = (self.progress.lock().damaged_topic, topics.len().div_ceil(DELETED_PER_TURN).max(1));
+        let of_turn = topics.chunks(DELETED_PER_TURN).nth((turn % turns as u64) as usize).unwrap_or_default();
+        let (first, mut found) = (topics.iter().find(|topic| Some(topic.id) == reported), (None, None));
+        for topic in first.into_iter().chain(of_turn) {
+            let Ok(damage) = damage_of(member, archive, topic).await else { return };
+            if damage.is_some() {
+                found = (Some(topic.id), damage);
+                break;
+            }
+        }
+        let mut progress = self.progress.lock();
+        progress.damaged_topic = found.0;
+        progress.set_damage(Finder::Deleted, found.1);
+    }
+
     /// `turn` selects the objects that are read in full.
     pub(super) async fn upkeep(
         self: Arc<Self>,
@@ -92,17 +105,13 @@ impl ArchiveService {
             let is_recorded = recorded_point(&member).is_some_and(|point| point.round >= newest.name.round);
             let may_summarize =
                 is_recorded && member.refresh_metadata(CALL_TIMEOUT).await && led_term(&member) == Some(term);
-            let summarized = if may_summarize {
-                archive.lifetimes(topics_of, Some(newest.name.round)).await
-            } else {
-                Ok(Vec::new())
-            };
-            let topics =
-                summarized.inspect_err(|error| tracing::warn!(%error, "cannot summarize the points of the archive"));
-            // A repair of the newest point must not wait for these checks.
-            if !is_requested {
-                let damage = check_deleted(&member, &archive, topics.unwrap_or_default(), turn).await;
-                self.progress.lock().set_damage(Finder::Deleted, damage);
+            if may_summarize {
+                match archive.lifetimes(topics_of, Some(newest.name.round)).await {
+                    // A repair of the newest point must not wait for these checks.
+                    Ok(_) if is_requested => {}
+                    Ok(topics) => self.check_deleted(&member, &archive, topics, turn).await,
+                    Err(error) => tracing::warn!(%error, "cannot summarize the points of the archive"),
+                }
             }
             let damage = check_before(&member, &archive, &newest).await.err().filter(ArchiveError::is_damage);
             self.progress

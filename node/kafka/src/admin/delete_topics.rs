@@ -29,9 +29,19 @@ pub(crate) async fn handle(
     let named = |name| DeleteTopicsRequestTopic { name: Some(name), ..DeleteTopicsRequestTopic::default() };
     // Older versions have only a list of names.
     let requested = request.topics.into_iter().chain(request.topic_names.into_iter().map(named));
-    let (mut responses, backup) = (Vec::new(), (archive, backup_deadline(deadline)));
-    for topic in requested {
-        let deleted = delete(backup, member, names, &topic, deadline).await;
+    let state = member.metadata.state();
+    let find = |topic: DeleteTopicsRequestTopic| {
+        let name = topic.name.as_deref().unwrap_or_default();
+        (names.find(&state, name, topic.topic_id, ApiKey::DeleteTopics).map(|found| found.id), topic)
+    };
+    let (requested, mut responses) = (requested.map(find).collect::<Vec<_>>(), Vec::new());
+    let ids: Vec<_> = requested.iter().flat_map(|(id, _)| id).copied().collect();
+    archive.back_up(member, &ids, false, backup_deadline(deadline)).await;
+    for (id, topic) in requested {
+        let deleted = match id {
+            Ok(_) => delete(member, names, &topic, deadline).await,
+            Err(code) => Err(code.into()),
+        };
         responses.push(match deleted {
             Ok((name, topic_id)) => {
                 DeleteTopicsResponseTopic { name: Some(name), topic_id, ..DeleteTopicsResponseTopic::default() }
@@ -49,7 +59,6 @@ pub(crate) async fn handle(
 
 /// Deletes a topic and returns its client-visible name and its UUID.
 async fn delete(
-    (archive, backup_deadline): (&Arc<ArchiveService>, Instant),
     member: &Arc<Member>,
     names: &Names,
     requested: &DeleteTopicsRequestTopic,
@@ -61,7 +70,6 @@ async fn delete(
     let request = DeleteTopicRequest { id: topic.id, name: topic.name.clone() };
     let uuid = names.uuid(&state, topic.id);
     let name = requested.name.clone().or_else(|| names.visible_name(&topic.name)).unwrap_or_default();
-    archive.back_up(member, topic.id, false, backup_deadline).await;
     let deleted = admin::delete_topic(member, names.access(), request, deadline).await;
     deleted.map_err(|error| KafkaError::of_deletion(error, &member.metadata.state(), topic.id))?;
     Ok((name, uuid))

@@ -116,3 +116,12 @@ fn growth_is_no_change_of_health() {
     assert!(Health::new(&info(1), vec![]).is_like(&Health::new(&info(2), vec![])));
     assert!(!Health::new(&info(300), vec![]).is_like(&Health::new(&down(&[1], 0), vec![])));
 }
+
+#[test]
+fn a_failed_restore_is_the_remedy_only_while_all_nodes_are_up() {
+    let blames_restore = |info| {
+        let health = Health::new(&info, vec![condition(1, "restore_failed", true, "a chunk is missing")]);
+        format!("{health:?}").contains("fix the failure of the restore")
+    };
+    assert_eq!([down(&[], 7), down(&[1], 7)].map(blames_restore), [true, false]);
+}

@@ -1,0 +1,353 @@
+//! The tarpc service of the native protocol: it passes each request to the broker.
+
+use std::time::Duration;
+
+use quorate_cluster_config::{NodeId, PartitionId, ProducerId, Timeline, TopicId, TopicName, TopicOptions};
+use quorate_metadata::{GroupAccess, MetadataState, TopicRow};
+use quorate_node_broker::{
+    admin::{self, certificates, recovery, security},
+    archive,
+    coordinators::{self},
+    key_reads,
+    partitions::{compaction, count, lookups, read::Gaps, release_producer, trim},
+};
+use quorate_protocol::{
+    AddNodeRequest, AlterTopicRequest, ApiError, ArchiveRequest, ArchiveStatus, ArrivalRequest, AuthorityChange,
+    AuthorityInfo, CertificateInfo, ClusterInfo, CompactionInfo, CompactionRequest, CompactionTicket, Condition,
+    ConditionalProduce, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureInfo,
+    ErasureRequest, FREE_FORM_GROUPS_SINCE, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse,
+    GroupResponse, HealingRequest, HealingStatus, InTransaction, Isolation, KeyIndexInfo, KeyRequest, KeyResponse,
+    OffsetsRequest, OffsetsResponse, OutlookInfo, PartitionCountRequest, PartitionTransactions, PendingOffsetsRequest,
+    ProduceRequest, ProduceResponse, QuorateApi, RecoverRequest, ReleaseRequest, RemoveNodeRequest, RestorePeriod,
+    RestorePlan, RestoreRequest, RestoreTopicRequest, RestoredTopic, SecurityRequest, SecurityResponse,
+    SparseFetchResponse, TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest, TopicSelector, TopicsPage,
+    TopicsPageRequest, TopicsRequest, TopicsResponse, TransactionOffsets, TransactionRequest, TransactionResponse,
+    TrimRequest, TrimResponse, WithOptions,
+};
+use tarpc::context::Context;
+use tokio::time::Instant;
+
+use super::{fetch, parked_fetches, server::Server, transactions};
+
+impl QuorateApi for Server {
+    async fn cluster_info(self, _: Context) -> Result<ClusterInfo, ApiError> {
+        let member = self.session.member()?;
+        let mut info = member.cluster_info(self.visible());
+        self.session.listener.readdress(member, &mut info.nodes).await;
+        Ok(info)
+    }
+
+    async fn topics(self, _: Context, request: TopicsRequest) -> Result<TopicsResponse, ApiError> {
+        let member = self.session.member()?;
+        // A user without any permission must reach a coordinator, too: it names the permission that is missing.
+        let is_by_id = matches!(request.selector, TopicSelector::Id(_));
+        let is_visible = |state: &MetadataState, topic: &TopicRow| {
+            self.session.access.sees(state, topic) || is_by_id && topic.name.has_coordinators()
+        };
+        let mut found = member.topics(&request, is_visible).await.map_err(|error| match &request.selector {
+            TopicSelector::Name(name) => self.session.access.explain_unknown(&member.metadata.state(), name, error),
+            TopicSelector::All | TopicSelector::Id(_) => error,
+        })?;
+        self.session.listener.readdress(member, &mut found.nodes).await;
+        Ok(found)
+    }
+
+    async fn topics_page(self, _: Context, request: TopicsPageRequest) -> Result<TopicsPage, ApiError> {
+        let member = self.session.member()?;
+        let mut page = member.topics_page(&request, self.visible()).await?;
+        self.session.listener.readdress(member, &mut page.found.nodes).await;
+        Ok(page)
+    }
+
+    async fn create_topic(self, context: Context, request: CreateTopicRequest) -> Result<TopicInfo, ApiError> {
+        self.create_topic_with_options(context, request.into()).await
+    }
+
+    async fn create_topic_with_options(
+        self,
+        context: Context,
+        request: WithOptions<CreateTopicRequest>,
+    ) -> Result<TopicInfo, ApiError> {
+        admin::create_topic(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+    }
+
+    async fn delete_topic(self, context: Context, request: DeleteTopicRequest) -> Result<u64, ApiError> {
+        let (member, deadline) = (self.session.member()?, work_until(context.deadline));
+        self.session.broker.archive.back_up(member, &[request.id], false, archive::backup_deadline(deadline)).await;
+        admin::delete_topic(member, &self.session.access, request, deadline).await
+    }
+
+    async fn drain(self, context: Context, request: DrainRequest) -> Result<u64, ApiError> {
+        admin::drain(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+    }
+
+    async fn add_node(self, context: Context, request: AddNodeRequest) -> Result<NodeId, ApiError> {
+        admin::add_node(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+    }
+
+    async fn remove_node(self, context: Context, request: RemoveNodeRequest) -> Result<u64, ApiError> {
+        admin::remove_node(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+    }
+
+    async fn alter_topic(self, context: Context, request: AlterTopicRequest) -> Result<u64, ApiError> {
+        self.alter_topic_with_options(context, request.into()).await
+    }
+
+    async fn topic_options(self, _: Context, request: TopicOptionsRequest) -> Result<TopicOptions, ApiError> {
+        self.session.member()?.topic_options(request).await
+    }
+
+    async fn alter_topic_with_options(
+        self,
+        context: Context,
+        request: WithOptions<AlterTopicRequest>,
+    ) -> Result<u64, ApiError> {
+        admin::alter_topic(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+    }
+
+    async fn outlook(self, _: Context, topic: TopicId) -> Result<Vec<OutlookInfo>, ApiError> {
+        recovery::outlook(self.session.member()?, topic).await
+    }
+
+    async fn recover_partition(self, context: Context, request: RecoverRequest) -> Result<u64, ApiError> {
+        recovery::recover(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+    }
+
+    async fn consumer_groups_topic(self, context: Context) -> Result<TopicId, ApiError> {
+        coordinators::topic(self.session.member()?, work_until(context.deadline)).await
+    }
+
+    async fn coordinate(self, context: Context, request: CoordinatorRequest) -> Result<GroupResponse, ApiError> {
+        let deadline = work_until(context.deadline);
+        let member = self.session.member()?;
+        let mut response = self
+            .session
+            .broker
+            .coordinators
+            .coordinate(member, &self.session.access, request, &self.connection, deadline)
+            .await?;
+        if let GroupResponse::Groups(groups) = &mut response {
+            let state = member.metadata.state();
+            groups.retain(|group| self.session.access.on_group(&state, &group.name) >= GroupAccess::See);
+            // One name that an older client cannot decode would fail its whole list.
+            groups.retain(|group| self.version >= FREE_FORM_GROUPS_SINCE || !group.name.is_free_form());
+        }
+        Ok(response)
+    }
+
+    async fn rebalance(self, context: Context) -> Result<u64, ApiError> {
+        admin::rebalance(self.session.member()?, &self.session.access, work_until(context.deadline)).await
+    }
+
+    async fn cancel_moves(self, context: Context) -> Result<u32, ApiError> {
+        admin::cancel_moves(self.session.member()?, &self.session.access, work_until(context.deadline)).await
+    }
+
+    async fn tasks(self, _: Context, min_metadata_index: u64) -> Result<TasksResponse, ApiError> {
+        self.session.member()?.current_tasks(min_metadata_index, self.visible()).await
+    }
+
+    async fn allocate_producer_id(self, context: Context) -> Result<ProducerId, ApiError> {
+        admin::allocate_producer_id(self.session.member()?, work_until(context.deadline)).await
+    }
+
+    async fn produce(self, _: Context, request: ProduceRequest) -> Result<ProduceResponse, ApiError> {
+        self.check(request, None)?.append().await?.finish().await
+    }
+
+    async fn produce_if(self, context: Context, request: ConditionalProduce) -> Result<ProduceResponse, ApiError> {
+        let checked = self.check(request.request, None)?;
+        // Boxed, to keep the future of all other requests small.
+        Ok(Box::pin(checked.append_if(self.session.member()?, request.last_offset, work_until(context.deadline)))
+            .await?)
+    }
+
+    async fn read_key(self, context: Context, request: KeyRequest) -> Result<KeyResponse, ApiError> {
+        Box::pin(key_reads::read(&self.session, request, work_until(context.deadline))).await
+    }
+
+    async fn archive(self, context: Context, request: ArchiveRequest) -> Result<ArchiveStatus, ApiError> {
+        let (session, deadline) = (&self.session, work_until(context.deadline));
+        Box::pin(session.broker.archive.administer(session.member()?, &session.access, request, deadline)).await
+    }
+
+    async fn healing(self, context: Context, request: HealingRequest) -> Result<HealingStatus, ApiError> {
+        admin::healing(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+    }
+
+    async fn restore_topic(self, context: Context, request: RestoreTopicRequest) -> Result<RestoredTopic, ApiError> {
+        let (session, deadline) = (&self.session, work_until(context.deadline));
+        Box::pin(session.broker.archive.restore_topic(session.member()?, &session.access, request, deadline)).await
+    }
+
+    async fn restore(self, context: Context, request: RestoreRequest) -> Result<RestorePlan, ApiError> {
+        let (session, deadline) = (&self.session, work_until(context.deadline));
+        Box::pin(session.broker.archive.restore(session.member()?, &session.access, request, deadline)).await
+    }
+
+    async fn back_up_topic(self, context: Context, topic: TopicId) -> Result<bool, ApiError> {
+        let (member, deadline) = (self.session.member()?, work_until(context.deadline));
+        Ok(self.session.broker.archive.back_up(member, &[topic], true, deadline).await)
+    }
+
+    async fn restore_periods(self, _: Context, topic: Option<TopicName>) -> Result<Vec<RestorePeriod>, ApiError> {
+        Box::pin(archive::periods_of_cluster(self.session.member()?, topic)).await
+    }
+
+    async fn restore_progress(self, _: Context, topic: Option<TopicName>) -> Result<(u64, u64), ApiError> {
+        Ok(Box::pin(self.session.broker.archive.restore_progress(self.session.member()?, topic)).await)
+    }
+
+    async fn timeline(self, _: Context, request: TopicOptionsRequest) -> Result<Timeline, ApiError> {
+        let member = self.session.member()?;
+        member.wait_for_metadata(request.min_metadata_index).await?;
+        Ok(member.metadata.state().timeline(request.topic).map(|known| Timeline::clone(known)).unwrap_or_default())
+    }
+
+    async fn key_index(self, context: Context, partition: PartitionId) -> Result<KeyIndexInfo, ApiError> {
+        key_reads::index_info(&self.session, partition, work_until(context.deadline)).await
+    }
+
+    async fn fetch(self, context: Context, request: FetchRequest) -> Result<FetchResponse, ApiError> {
+        let client = (self.version, Gaps::Unsupported, Isolation::Committed);
+        let fetched = fetch::fetch(&self.session, client, request, work_until(context.deadline)).await;
+        fetched.map(|sparse| sparse.response).map_err(|error| error.for_version(self.version))
+    }
+
+    async fn fetch_sparse(self, context: Context, request: FetchRequest) -> Result<SparseFetchResponse, ApiError> {
+        fetch::fetch(
+            &self.session,
+            (self.version, Gaps::Reported, Isolation::Committed),
+            request,
+            work_until(context.deadline),
+        )
+        .await
+    }
+
+    async fn fetch_uncommitted(self, context: Context, request: FetchRequest) -> Result<SparseFetchResponse, ApiError> {
+        let client = (self.version, Gaps::Reported, Isolation::Uncommitted);
+        fetch::fetch(&self.session, client, request, work_until(context.deadline)).await
+    }
+
+    async fn transactions_topic(self, context: Context, create: bool) -> Result<Option<TopicId>, ApiError> {
+        let member = self.session.member()?;
+        match create {
+            true => quorate_node_broker::transactions::topic(member, work_until(context.deadline)).await.map(Some),
+            false => Ok(member.metadata.state().topic_named(&TopicName::transactions()).map(|topic| topic.id)),
+        }
+    }
+
+    async fn coordinate_transaction(
+        self,
+        context: Context,
+        request: TransactionRequest,
+    ) -> Result<TransactionResponse, ApiError> {
+        transactions::coordinate(&self.session, request, work_until(context.deadline)).await
+    }
+
+    async fn commit_in_transaction(
+        self,
+        context: Context,
+        request: InTransaction<TransactionOffsets>,
+    ) -> Result<(), ApiError> {
+        transactions::commit_offsets(&self.session, request, work_until(context.deadline)).await
+    }
+
+    async fn pending_offsets(
+        self,
+        context: Context,
+        request: PendingOffsetsRequest,
+    ) -> Result<Vec<PartitionId>, ApiError> {
+        quorate_node_broker::transactions::pending_offsets(&self.session, request.group, work_until(context.deadline))
+            .await
+    }
+
+    async fn partition_transactions(
+        self,
+        context: Context,
+        partition: PartitionId,
+    ) -> Result<PartitionTransactions, ApiError> {
+        lookups::transactions(self.session.member()?, partition, work_until(context.deadline)).await
+    }
+
+    async fn fetch_any(self, context: Context, request: FetchAnyRequest) -> Result<FetchAnyResponse, ApiError> {
+        parked_fetches::fetch_any(&self.session, self.version, &self.parked, request, work_until(context.deadline))
+            .await
+    }
+
+    async fn trim(self, context: Context, request: TrimRequest) -> Result<TrimResponse, ApiError> {
+        trim::trim(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+    }
+
+    async fn compact(self, context: Context, request: CompactionRequest) -> Result<CompactionTicket, ApiError> {
+        compaction::compact(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+    }
+
+    async fn compaction_info(self, _: Context, request: CompactionRequest) -> Result<CompactionInfo, ApiError> {
+        compaction::compaction_info(self.session.member()?, request)
+    }
+
+    async fn erasure(self, context: Context, request: ErasureRequest) -> Result<ErasureInfo, ApiError> {
+        compaction::erasure(self.session.member()?, request, work_until(context.deadline)).await
+    }
+
+    async fn partition_count(self, context: Context, request: PartitionCountRequest) -> Result<u32, ApiError> {
+        count::partition_count(self.session.member()?, request, work_until(context.deadline)).await
+    }
+
+    async fn conditions(self, _: Context) -> Result<Vec<Condition>, ApiError> {
+        Ok(self.session.member()?.conditions())
+    }
+
+    async fn authority(self, _: Context) -> Result<AuthorityInfo, ApiError> {
+        certificates::authority(self.session.member()?)
+    }
+
+    async fn certificate(self, _: Context) -> Result<CertificateInfo, ApiError> {
+        certificates::certificate(self.session.member()?)
+    }
+
+    async fn change_authority(self, context: Context, change: AuthorityChange) -> Result<u64, ApiError> {
+        certificates::change_authority(
+            self.session.member()?,
+            &self.session.access,
+            change,
+            work_until(context.deadline),
+        )
+        .await
+    }
+
+    async fn release_producer(self, context: Context, request: ReleaseRequest) -> Result<(), ApiError> {
+        release_producer::release(self.session.member()?, request, work_until(context.deadline)).await
+    }
+
+    async fn security(self, context: Context, request: SecurityRequest) -> Result<SecurityResponse, ApiError> {
+        let response = security::handle(self.session.member()?, &self.session, request, work_until(context.deadline));
+        Ok(response.await?.for_version(self.version))
+    }
+
+    async fn offsets(self, context: Context, request: OffsetsRequest) -> Result<OffsetsResponse, ApiError> {
+        lookups::offsets(self.session.member()?, request, work_until(context.deadline)).await
+    }
+
+    async fn offset_at_timestamp(
+        self,
+        context: Context,
+        request: TimestampRequest,
+    ) -> Result<OffsetsResponse, ApiError> {
+        lookups::offset_at_timestamp(self.session.member()?, request, work_until(context.deadline)).await
+    }
+
+    async fn arrival_time(self, context: Context, request: ArrivalRequest) -> Result<Option<i64>, ApiError> {
+        lookups::arrival_time(self.session.member()?, request, work_until(context.deadline)).await
+    }
+}
+
+/// The part of the client's deadline that is reserved for sending the response.
+const MARGIN: Duration = Duration::from_millis(100);
+
+/// Returns the time by which the work for a request with this deadline must finish.
+fn work_until(deadline: std::time::Instant) -> Instant {
+    let left = deadline.saturating_duration_since(std::time::Instant::now());
+    Instant::now() + left.saturating_sub(MARGIN.min(left / 4))
+}
