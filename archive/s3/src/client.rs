@@ -12,6 +12,7 @@ use async_trait::async_trait;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::{
     Uri,
+    body::Body,
     client::conn::http1::{self, SendRequest},
     header::{HOST, HeaderValue},
 };
@@ -109,8 +110,13 @@ impl Client {
             connection.map_err(|_| error::unreachable(ErrorKind::TimedOut, &address, "timed out"))??;
         let exchange = async {
             let (head, body) = connection.sender.send_request(request).await?.into_parts();
-            let body = Limited::new(body, OBJECT_BYTES_MAX as usize).collect().await?.to_bytes();
-            Ok::<_, Box<dyn Error + Send + Sync>>(HttpResponse::from_parts(head, body.into()))
+            // Each frame is copied as it arrives, so that the connection reuses its buffer.
+            let mut body = Limited::new(body, OBJECT_BYTES_MAX as usize);
+            let mut bytes = Vec::with_capacity(body.size_hint().lower() as usize);
+            while let Some(frame) = body.frame().await {
+                bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());
+            }
+            Ok::<_, Box<dyn Error + Send + Sync>>(HttpResponse::from_parts(head, bytes.into()))
         };
         let response = tokio::select! {
             biased;
