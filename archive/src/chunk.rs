@@ -14,7 +14,7 @@ use quorate_cluster_config::PartitionId;
 use quorate_log_engine::Frame;
 use serde::{Deserialize, Serialize};
 
-use crate::{Archive, ArchiveError, ChunkName, ChunkRef, Hash, Pace, Position, Times};
+use crate::{Archive, ArchiveError, ChunkName, ChunkRef, Format, Hash, Pace, Position, Times};
 
 pub(crate) const CHUNKS: &str = "chunks";
 /// The size at which a block ends. Readers download and cache single blocks.
@@ -76,7 +76,7 @@ impl Header {
 }
 
 impl Chunk {
-    fn encode(self, serial: u64, pace: &Pace) -> Result<(Bytes, ChunkRef), &'static str> {
+    fn encode(self, serial: u64, format: Format, pace: &Pace) -> Result<(Bytes, ChunkRef), &'static str> {
         let size = self.entries.iter().map(|entry| 1 + entry.wire_size()).sum::<usize>();
         // The header is known last. Inserting it would move the whole body.
         let header_max = size / 4_096 + 1_024;
@@ -84,7 +84,7 @@ impl Chunk {
         object.resize(header_max, 0);
         let checkpoint = self.checkpoint.map(|state| {
             object.extend_from_slice(&state);
-            Part::of(&state, 0)
+            Part::of(&state, 0, format)
         });
         let (mut blocks, mut start, mut rest) = (Vec::new(), self.start, &self.entries[..]);
         while !rest.is_empty() {
@@ -95,12 +95,12 @@ impl Chunk {
             let (of_block, later) = rest.split_at(count);
             put_entries(of_block, &mut object);
             let (end, times) = (start.after(of_block), Times::max(of_block.iter().map(Times::of)));
-            blocks.push(Block { start, end, times, part: Part::of(&object[header_max..], position) });
+            blocks.push(Block { start, end, times, part: Part::of(&object[header_max..], position, format) });
             (start, rest) = (end, later);
             pace.pause(size);
         }
         let header = Header { serial, previous: self.previous, start: self.start, checkpoint, blocks };
-        let (sealed, hash) = seal(&header)?;
+        let (sealed, hash) = seal(&header, format)?;
         let name = header.name(sealed.len(), hash);
         let unused = header_max.saturating_sub(sealed.len());
         object.splice(unused..header_max, sealed);
@@ -143,8 +143,8 @@ impl Archive {
     /// # Errors
     /// If the store fails.
     pub async fn put_chunk(&self, partition: PartitionId, serial: u64, chunk: Chunk) -> Result<ChunkRef, ArchiveError> {
-        let pace = self.pace.clone();
-        let (bytes, chunk) = self.compute(CHUNKS, move || chunk.encode(serial, &pace)).await?;
+        let (format, pace) = (self.format, self.pace.clone());
+        let (bytes, chunk) = self.compute(CHUNKS, move || chunk.encode(serial, format, &pace)).await?;
         self.put(&self.stored(partition, chunk.name).path(), bytes).await?;
         Ok(chunk)
     }

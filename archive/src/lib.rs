@@ -29,7 +29,9 @@ pub use locations::Archives;
 pub use pace::Pace;
 pub use pack::{Piece, Pieces, Tail, Track};
 pub use point::{Contents, PointName, Snapshot};
-pub use quorate_archive_format::{Chain, Change, ChunkName, ChunkRef, Hash, OBJECT_BYTES_MAX, Owner, Position, Times};
+pub use quorate_archive_format::{
+    Chain, Change, ChunkName, ChunkRef, Format, Hash, OBJECT_BYTES_MAX, Owner, Position, Times,
+};
 pub use reader::{Reader, Seek, StoredBlock};
 pub use store::{Archive, ArchiveError, MARKER, Operation, Store, Traffic};
 pub use summary::{Lifetime, TopicsOf};

@@ -129,14 +129,14 @@ impl Archive {
         (round, node, number): (u64, NodeId, u64),
         runs: Vec<Vec<Frame>>,
     ) -> Result<Vec<Piece>, ArchiveError> {
-        let (pack, pace) = ([round, node.0, number], self.pace.clone());
+        let (pack, format, pace) = ([round, node.0, number], self.format, self.pace.clone());
         let encode = move || {
             let mut bytes = Vec::new();
             let place = |run: &Vec<Frame>| {
                 let position = bytes.len();
                 put_entries(run, &mut bytes);
                 pace.pause(bytes.len() - position);
-                Piece { pack, part: Part::of(&bytes, position) }
+                Piece { pack, part: Part::of(&bytes, position, format) }
             };
             Ok((runs.iter().map(place).collect(), bytes))
         };

@@ -140,7 +140,8 @@ impl Archive {
             tracks: changes(&old.tracks, &contents.tracks),
             groups: changes(&old.groups, &contents.groups),
         };
-        let (bytes, hash) = self.compute(POINTS, move || seal(&point)).await?;
+        let format = self.format;
+        let (bytes, hash) = self.compute(POINTS, move || seal(&point, format)).await?;
         self.put(&name.path(), bytes.into()).await?;
         Ok(Snapshot {
             name,

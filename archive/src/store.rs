@@ -20,7 +20,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use crate::Pace;
+use crate::{Format, Pace};
 
 /// The timeout of one attempt, and the time for which a request is retried while the store is busy.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
@@ -226,6 +226,7 @@ pub struct Archive {
     pub(crate) location: Arc<Location>,
     /// The cluster.
     pub cluster: ClusterId,
+    pub(crate) format: Format,
     pub(crate) pace: Pace,
 }
 
@@ -234,7 +235,13 @@ impl Archive {
     pub const RENAMED: ClusterId = ClusterId(0);
 
     pub(crate) fn new(location: Arc<Location>, cluster: ClusterId) -> Self {
-        Self { location, cluster, pace: Pace::default() }
+        Self { location, cluster, format: Format::default(), pace: Pace::default() }
+    }
+
+    /// Selects the format of its uploads, which all nodes must support.
+    #[must_use]
+    pub fn with_format(self, format: Format) -> Self {
+        Self { format, ..self }
     }
 
     /// Makes its uploads yield to appends.

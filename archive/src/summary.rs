@@ -109,7 +109,9 @@ impl Archive {
             self.summarize(&mut summary, names, topics_of).await?;
             if let Some(last) = summarize_to.and(names.last()) {
                 let written = summary.clone();
-                self.put(&path_of(*last), self.compute(SUMMARIES, move || seal(&written)).await?.0.into()).await?;
+                let format = self.format;
+                let (bytes, _) = self.compute(SUMMARIES, move || seal(&written, format)).await?;
+                self.put(&path_of(*last), bytes.into()).await?;
             }
         }
         summary.topics.retain(|topic| topic.last.round >= horizon);

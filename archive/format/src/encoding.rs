@@ -1,7 +1,7 @@
 //! The encodings that objects share.
 //!
 //! ```text
-//! sealed    "QRTARCH"  format version u8 = 1   bincode with variable-length integers   SHA-256 of all earlier bytes
+//! sealed    "QRTARCH"  format version u8   bincode with variable-length integers   SHA-256 of all earlier bytes
 //! entries   each: u8 1 if it takes offsets, otherwise 0   the frame, as it is sent between nodes
 //! name      hexadecimal numbers of 16 digits, separated by dashes
 //! ```
@@ -18,17 +18,40 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 /// The size limit of an object that is read.
 pub const OBJECT_BYTES_MAX: u64 = 1 << 30;
 
-const MAGIC: &[u8] = b"QRTARCH\x01";
+const MAGIC: &[u8] = b"QRTARCH";
 const MISMATCH: &str = "its checksum does not match";
 /// The error for bytes that have a valid hash and cannot be decoded. All other errors describe damage.
 pub const UNSUPPORTED: &str = "this build does not support its format";
 
-/// A SHA-256 hash.
+/// The format in which objects are written. An archive may have objects of each.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Format {
+    /// Parts have SHA-256 hashes.
+    #[default]
+    V1 = 1,
+    /// Parts have BLAKE3 hashes, because SHA-256 limits the rate of restores and of tiered reads. Since metadata level 12.
+    V2 = 2,
+}
+
+impl Format {
+    /// The newest first.
+    const ALL: [Self; 2] = [Self::V2, Self::V1];
+
+    fn hash_part(self, bytes: &[u8]) -> Hash {
+        match self {
+            Self::V1 => Hash::of(bytes),
+            Self::V2 => Hash(blake3::hash(bytes).into()),
+        }
+    }
+}
+
+/// A cryptographic hash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Hash([u8; 32]);
 
 impl Hash {
-    /// Hashes bytes.
+    /// Hashes bytes with SHA-256.
     pub fn of(bytes: &[u8]) -> Self {
         Self(digest(&SHA256, bytes).as_ref().try_into().unwrap_or_default())
     }
@@ -57,11 +80,11 @@ pub struct Part {
 
 impl Part {
     /// The bytes of `object` from `position` to its end.
-    pub fn of(object: &[u8], position: usize) -> Self {
+    pub fn of(object: &[u8], position: usize, format: Format) -> Self {
         Self {
             position: position as u64,
             length: (object.len() - position) as u64,
-            hash: Hash::of(&object[position..]),
+            hash: format.hash_part(&object[position..]),
         }
     }
 
@@ -73,7 +96,8 @@ impl Part {
 
     /// Returns `bytes` if they have the hash of this part.
     pub fn check(self, bytes: Bytes) -> Result<Bytes, &'static str> {
-        if Hash::of(&bytes) == self.hash { Ok(bytes) } else { Err(MISMATCH) }
+        // A point also names pieces that were written before an upgrade, so its own format does not tell theirs.
+        if Format::ALL.iter().any(|format| format.hash_part(&bytes) == self.hash) { Ok(bytes) } else { Err(MISMATCH) }
     }
 
     /// Returns this part of a whole object, verified.
@@ -95,8 +119,8 @@ pub fn numbers_of<const N: usize>(name: &str) -> Option<[u64; N]> {
 }
 
 /// Encodes contents with the format version, and appends their hash.
-pub fn seal(contents: &impl Serialize) -> Result<(Vec<u8>, Hash), &'static str> {
-    let mut bytes = MAGIC.to_vec();
+pub fn seal(contents: &impl Serialize, format: Format) -> Result<(Vec<u8>, Hash), &'static str> {
+    let mut bytes = [MAGIC, &[format as u8]].concat();
     bincode::options().serialize_into(&mut bytes, contents).map_err(|_| "it cannot be encoded")?;
     let hash = Hash::of(&bytes);
     bytes.extend(hash.0);
@@ -112,7 +136,8 @@ pub fn unseal<T: DeserializeOwned>(bytes: &[u8], expected: Option<Hash>) -> Resu
     if expected.is_some_and(|expected| expected != hash) {
         return Err("it is not the object to which the hash chain refers");
     }
-    let contents = body.strip_prefix(MAGIC).and_then(|contents| bincode::options().deserialize(contents).ok());
+    let encoded = Format::ALL.iter().find_map(|format| body.strip_prefix(MAGIC)?.strip_prefix(&[*format as u8]));
+    let contents = encoded.and_then(|contents| bincode::options().deserialize(contents).ok());
     Ok((contents.ok_or(UNSUPPORTED)?, hash))
 }
 
@@ -141,4 +166,18 @@ pub fn entries(mut bytes: Bytes, mut offset: u64) -> Result<Vec<Frame>, &'static
         entries.push(Frame { next_offset: offset, ..entry });
     }
     Ok(entries)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parts_of_each_format_have_its_hash_and_are_checked() {
+        for (format, digits) in [(Format::V1, "ba7816bf8f01cfea"), (Format::V2, "6437b3ac38465133")] {
+            let part = Part::of(b"--abc", 2, format);
+            assert!(part.hash.to_string().starts_with(digits), "{format:?}");
+            assert_eq!((part.cut(&"++abc".into()), part.cut(&"--abd".into())), (Ok("abc".into()), Err(MISMATCH)));
+        }
+    }
 }

@@ -9,5 +9,5 @@ mod encoding;
 pub use chain::{Chain, Change, Owner, Position};
 pub use chunk_name::{ChunkName, ChunkRef, Times};
 pub use encoding::{
-    Hash, OBJECT_BYTES_MAX, Part, UNSUPPORTED, entries, name_of, numbers_of, put_entries, seal, unseal,
+    Format, Hash, OBJECT_BYTES_MAX, Part, UNSUPPORTED, entries, name_of, numbers_of, put_entries, seal, unseal,
 };

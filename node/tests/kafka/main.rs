@@ -6,6 +6,7 @@
 mod acls;
 mod administration;
 mod audit;
+mod backup;
 mod client;
 mod compaction;
 mod connections;

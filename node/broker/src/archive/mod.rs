@@ -29,7 +29,7 @@ mod upload;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use quorate_archive::{Archive, Archives};
+use quorate_archive::{Archive, Archives, Format};
 use quorate_cluster_config::{ClusterId, PartitionId};
 use quorate_node_cluster::Member;
 use quorate_protocol::{ApiError, ErrorCode};
@@ -118,7 +118,8 @@ fn archives(member: &Member) -> &Archives {
 /// Returns the cluster's own archive.
 fn own_archive(member: &Member) -> Result<Archive, String> {
     let unset = || format!("node {} has no archive.url; set it on all nodes, and restart them", member.identity.node);
-    archives(member).own(member.identity.cluster).ok_or_else(unset)
+    let format = if member.metadata.state().tracks_backup().is_ok() { Format::V2 } else { Format::V1 };
+    Ok(archives(member).own(member.identity.cluster).ok_or_else(unset)?.with_format(format))
 }
 
 /// Returns the archive of this cluster, or of one from which it descends.
