@@ -70,6 +70,20 @@ impl<T: Clone + Send + Sync + 'static> Cache<T> {
         self.begin(key, bytes, true, &fetch)?.now_or_never()?.ok()?.ok()
     }
 
+    pub(crate) fn contains(&self, key: Key) -> bool {
+        self.entries.lock().0.contains(&key)
+    }
+
+    /// Returns the size of the values that [`get_ahead`](Self::get_ahead) would download now.
+    pub(crate) fn space_ahead(&self) -> u64 {
+        self.space_ahead_of(&self.entries.lock().0, Instant::now())
+    }
+
+    fn space_ahead_of(&self, entries: &LruCache<Key, Entry<T>>, now: Instant) -> u64 {
+        let needed = entries.iter().filter(|(_, entry)| entry.is_needed(now)).map(|(_, entry)| entry.bytes);
+        (self.bytes_max / 2).saturating_sub(needed.sum())
+    }
+
     /// Allows the eviction of a value that has been read.
     pub(crate) fn release(&self, key: Key) {
         if let Some(entry) = self.entries.lock().0.peek_mut(&key) {
@@ -90,8 +104,7 @@ impl<T: Clone + Send + Sync + 'static> Cache<T> {
                 _ => return Some(entry.download.clone()),
             }
         }
-        let needed = entries.iter().filter(|(_, entry)| entry.is_needed(now)).map(|(_, entry)| entry.bytes);
-        if is_ahead && needed.sum::<u64>() + bytes > self.bytes_max / 2 {
+        if is_ahead && bytes > self.space_ahead_of(entries, now) {
             return None;
         }
         while *total > 0 && total.saturating_add(bytes) > self.bytes_max {

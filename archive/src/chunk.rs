@@ -9,15 +9,16 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::{FutureExt, future::Shared};
 use quorate_archive_format::{Part, entries, name_of, put_entries, seal, unseal};
 use quorate_cluster_config::PartitionId;
 use quorate_log_engine::Frame;
 use serde::{Deserialize, Serialize};
 
-use crate::{Archive, ArchiveError, ChunkName, ChunkRef, Format, Hash, Pace, Position, Times};
+use crate::{Archive, ArchiveError, ChunkName, ChunkRef, Format, Hash, Pace, Position, Times, cache::Fetch};
 
 pub(crate) const CHUNKS: &str = "chunks";
-/// The size at which a block ends. Readers download and cache single blocks.
+/// The size at which a block ends. Readers verify and cache single blocks.
 pub(crate) const BLOCK_BYTES: usize = 1 << 20;
 
 /// The contents of a chunk.
@@ -204,9 +205,36 @@ impl StoredChunk {
         Header::decode(&bytes, self.name, None).map(|(header, _)| header).map_err(|why| archive.unreadable(&path, why))
     }
 
-    pub(crate) async fn block(&self, block: Block) -> Result<Vec<Frame>, ArchiveError> {
-        let (archive, path) = (&self.place.archive, self.path());
-        let bytes = archive.get(&path, Some(block.part.range(self.name.header_bytes))).await?;
-        archive.compute(&path, move || entries(block.part.check(bytes)?, block.start.offset)).await
+    /// Returns the blocks from `first` to `last`, without accessing the store yet.
+    pub(crate) fn span(&self, first: Block, last: Block) -> Span {
+        let (chunk, base) = (self.clone(), self.name.header_bytes);
+        let range = first.part.range(base).start..last.part.range(base).end;
+        let download = async move { chunk.place.archive.get(&chunk.path(), Some(range)).await };
+        Span { chunk: self.clone(), position: first.part.position, download: download.boxed().shared() }
+    }
+}
+
+/// Adjacent blocks of a chunk, which one request downloads.
+#[derive(Clone)]
+pub(crate) struct Span {
+    chunk: StoredChunk,
+    position: u64,
+    download: Shared<Fetch<Bytes>>,
+}
+
+impl Span {
+    /// Returns the entries of one of its blocks. Damage in the others does not affect it.
+    pub(crate) fn fetch(&self, mut block: Block) -> Fetch<Arc<[Frame]>> {
+        let Self { chunk, position, download } = self.clone();
+        block.part.position = block.part.position.saturating_sub(position);
+        Box::pin(async move {
+            let all = download.await?;
+            let decode = move || {
+                let own = block.part.cut(&all)?;
+                // A cached block must not keep the others in memory.
+                entries(if own.len() < all.len() { Bytes::copy_from_slice(&own) } else { own }, block.start.offset)
+            };
+            chunk.place.archive.compute(&chunk.path(), decode).await.map(Arc::from)
+        })
     }
 }

@@ -17,6 +17,8 @@ use crate::{
 
 /// The number of blocks that are downloaded ahead of a reader. It is lower while the reader is throttled, because they arrive at once.
 const BLOCKS_AHEAD: usize = 40;
+/// The number of requests among which those blocks are divided. A store charges for each request, and spends CPU time on it.
+const REQUESTS_AHEAD: usize = 8;
 /// The time that a reader has to use a block.
 const BLOCK_NEEDED_FOR: Duration = Duration::from_secs(2);
 /// The least that an entry of a cache counts, which bounds their number.
@@ -93,8 +95,7 @@ impl StoredBlock {
     }
 
     fn fetch(&self) -> Fetch<Arc<[Frame]>> {
-        let Self(chunk, block) = self.clone();
-        async move { chunk.block(block).await.map(Arc::from) }.boxed()
+        self.0.span(self.1, self.1).fetch(self.1)
     }
 }
 
@@ -221,7 +222,12 @@ impl Reader {
             cache.release(blocks.remove(0).key());
             let mut is_reading = true;
             let count = BLOCKS_AHEAD * budget.step(2 * BLOCK_BYTES) / (2 * BLOCK_BYTES);
-            for block in self.ahead(blocks, &chunks.list[next..]).into_iter().take(count) {
+            let (ahead, per_request) = (self.ahead(blocks, &chunks.list[next..]), count.div_ceil(REQUESTS_AHEAD));
+            for (number, block) in ahead.iter().enumerate().take(count + 1 - per_request) {
+                // Only the nearest blocks are worth requests of their own.
+                if !self.download(&ahead[number..ahead.len().min(number + per_request)]) && number >= per_request {
+                    break;
+                }
                 let entries = cache.get_ahead(block.key(), block.bytes(), || block.fetch());
                 is_reading = is_reading && entries.is_some_and(|entries| entries.iter().all(&mut add));
                 if is_reading {
@@ -230,6 +236,22 @@ impl Reader {
             }
         }
         Ok(read)
+    }
+
+    /// Begins one download for the first blocks, as far as they are in one chunk and are not cached. Returns false if the cache
+    /// has no space for them.
+    fn download(&self, blocks: &[StoredBlock]) -> bool {
+        let cache = &self.archives.caches.blocks;
+        let is_wanted = |block: &&StoredBlock| block.0.name == blocks[0].0.name && !cache.contains(block.key());
+        let wanted = &blocks[..blocks.iter().take_while(is_wanted).count()];
+        let Some(span) = wanted.last().map(|last| last.0.span(wanted[0].1, last.1)) else { return true };
+        if wanted.iter().map(StoredBlock::bytes).fold(0, u64::saturating_add) > cache.space_ahead() {
+            return false;
+        }
+        for block in wanted {
+            cache.get_ahead(block.key(), block.bytes(), || span.fetch(block.1));
+        }
+        true
     }
 
     /// Adds the blocks of later chunks as far as their headers are cached, and begins to download the next headers.
@@ -249,3 +271,7 @@ impl Reader {
         blocks
     }
 }
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests;
