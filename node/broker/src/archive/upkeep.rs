@@ -70,17 +70,21 @@ async fn damage_of(member: &Member, archive: &Archive, topic: &Lifetime) -> Resu
 }
 
 impl ArchiveService {
-    /// Checks some former topics, beginning with the one whose damage is being reported. A failure changes nothing.
+    /// Checks some former topics, beginning with the one whose damage is being reported. A failure does not end a report.
     async fn check_deleted(&self, member: &Member, archive: &Archive, mut topics: Vec<Lifetime>, turn: u64) {
         topics.retain(|topic| topic.has_ended);
         let (reported, turns) = (self.progress.lock().damaged_topic, topics.len().div_ceil(DELETED_PER_TURN).max(1));
         let of_turn = topics.chunks(DELETED_PER_TURN).nth((turn % turns as u64) as usize).unwrap_or_default();
         let (first, mut found) = (topics.iter().find(|topic| Some(topic.id) == reported), (None, None));
         for topic in first.into_iter().chain(of_turn) {
-            let Ok(damage) = damage_of(member, archive, topic).await else { return };
-            if damage.is_some() {
-                found = (Some(topic.id), damage);
-                break;
+            match damage_of(member, archive, topic).await {
+                Ok(Some(damage)) => {
+                    found = (Some(topic.id), Some(damage));
+                    break;
+                }
+                Err(_) if Some(topic.id) == reported => return,
+                Err(error) => tracing::warn!(%error, topic = %topic.name, "cannot check the objects of a former topic"),
+                Ok(None) => {}
             }
         }
         let mut progress = self.progress.lock();
