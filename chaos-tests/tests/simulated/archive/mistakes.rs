@@ -1,6 +1,7 @@
 //! Commands that would lose more than their user expects.
 
 use quorate::{ErrorCode, Version};
+use quorate_chaos_tests::harness::connect;
 
 use super::*;
 
@@ -147,4 +148,38 @@ async fn new_topics_of_a_restored_cluster_accept_no_positions_of_other_clusters(
         ids.push(late.id);
         histories.push(timeline.id());
     }
+}
+
+/// Every point of a successor would pass for the requested one, even if it is older than the request.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_without_a_majority_names_no_next_round() {
+    let mut source = Source::start(&["orders"], HOUR).await;
+    source.point(ArchiveRequest::Now).await;
+    let info = source.client.cluster_info().await.unwrap();
+    let leader =
+        info.nodes.iter().find(|node| Some(node.id) == info.metadata_leader).unwrap().client_address.to_string();
+    let client = connect(&leader, 10 * SECOND).await;
+    source.cluster.nodes.iter_mut().filter(|node| node.client_address() != leader).for_each(|node| node.kill_9());
+    for request in [ArchiveRequest::Now, ArchiveRequest::Status] {
+        assert_eq!(client.archive(request).await.map(|status| status.next_round).ok(), None);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deletion_waits_for_a_point_although_the_first_round_of_the_leader_has_failed() {
+    let mut source = Source::with(1, &["orders"], HOUR, &[]).await;
+    source.client.archive(ArchiveRequest::Enable { interval: HOUR, keep: HOUR }).await.unwrap();
+    source.point(ArchiveRequest::Now).await;
+    let away = source.archive.path().join("away");
+    source.cluster.nodes[0].kill_9();
+    fs::rename(&source.directory, &away).unwrap();
+    source.cluster.nodes[0].start();
+    let error = async || {
+        source.client.archive(ArchiveRequest::Status).await.ok().and_then(|status| status.error).ok_or(String::new())
+    };
+    until("the round fails", WITHIN, error).await;
+    fs::rename(&away, &source.directory).unwrap();
+    append(&source.client, "orders", 0..5).await;
+    source.client.delete_topic(&name("orders")).await.unwrap();
+    assert_eq!(source.restore_topic("orders", "back", None).await.len(), 5);
 }

@@ -268,3 +268,20 @@ async fn a_slow_round_is_reported_before_it_ends() {
     source.put(0..30, &"x".repeat(100_000)).await;
     assert!(wait_for_condition(&source.client, "archive_behind").await.contains("is slow"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deleted_topic_is_read_and_its_damage_is_reported_until_the_next_repair() {
+    let source = Source::with(1, &["orders"], HOUR, &[]).await;
+    append(&source.client, "orders", 0..70).await;
+    source.client.delete_topic(&name("orders")).await.unwrap();
+    source.point(ArchiveRequest::Now).await;
+    let chunk = source.objects("chunks").remove(0);
+    let mut bytes = fs::read(&chunk).unwrap();
+    *bytes.last_mut().unwrap() ^= 1;
+    fs::write(chunk, bytes).unwrap();
+    let damage = async || source.client.archive(ArchiveRequest::Status).await.unwrap().damage.ok_or(String::new());
+    until("the damage is found", 400 * SECOND, damage).await;
+    assert!(damage().await.unwrap().contains("former topic orders"));
+    source.point(ArchiveRequest::Repair).await;
+    assert!(damage().await.is_err());
+}

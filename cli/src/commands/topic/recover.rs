@@ -99,10 +99,15 @@ async fn warn_if_archived(context: &Context, client: &Client, name: &TopicName, 
     if lost.peek().is_none() || name.is_system() {
         return;
     }
-    let status = context.within("checking the archive", client.archive(ArchiveRequest::Status)).await;
-    let (Ok(Some(_)), Ok(new_name)) =
-        (status.map(|status| status.schedule), TopicName::parse(&format!("unused-{}", rand::random::<u64>())))
-    else {
+    let cannot_tell = |failure: Failure| warn(&format!("cannot tell whether the archive has more records: {failure}"));
+    let is_enabled = async {
+        match client.archive(ArchiveRequest::Status).await {
+            Err(error) if error.code() == Some(quorate::ErrorCode::NotUpgraded) => Ok(false),
+            status => status.map(|status| status.schedule.is_some()),
+        }
+    };
+    let is_enabled = context.within("checking the archive", is_enabled).await.map_err(cannot_tell);
+    let (Ok(true), Ok(new_name)) = (is_enabled, TopicName::parse(&format!("unused-{}", rand::random::<u64>()))) else {
         return;
     };
     let mut request =
@@ -110,7 +115,7 @@ async fn warn_if_archived(context: &Context, client: &Client, name: &TopicName, 
     request.is_dry_run = true;
     let plan = match context.within("reading the archive", client.restore(request)).await {
         Ok(plan) => plan,
-        Err(failure) => return warn(&format!("cannot tell whether the archive has more records: {failure}")),
+        Err(failure) => return cannot_tell(failure),
     };
     for OutlookInfo { partition, survivors, .. } in lost {
         let archived = plan.topics.first().and_then(|(_, ends)| ends.get(*partition as usize));

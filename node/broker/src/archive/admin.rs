@@ -7,12 +7,12 @@ use quorate_metadata::{ArchiveSchedule, BackupChange, MetadataCommand, RestoreRo
 use quorate_node_cluster::Member;
 use quorate_protocol::{ApiError, ArchivePoint, ArchiveRequest, ArchiveStatus, ArchiveVerification, ErrorCode};
 use quorate_raft::WallClock;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{
     ArchiveService,
     calls::{CALL_TIMEOUT, Request, Response},
-    invalid, own_archive,
+    invalid, own_archive, refresh,
     restore::available_partitions,
     rounds::{Finder, led_term},
     text,
@@ -24,6 +24,7 @@ use crate::{
 };
 
 const MARKER_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const DAY: Duration = Duration::from_secs(86_400);
 const INTERVAL_BOUNDS: RangeInclusive<Duration> = Duration::from_secs(1)..=DAY;
 const KEEP_BOUNDS: RangeInclusive<Duration> = Duration::from_secs(10)..=DAY.saturating_mul(3_650);
@@ -93,8 +94,10 @@ impl ArchiveService {
             ArchiveRequest::Verify { .. } => Some("archive.verify"),
             _ => return Err(invalid("the node does not support this request about the archive")),
         };
+        if action.is_some() || request == ArchiveRequest::Repair {
+            refresh(member).await?;
+        }
         if matches!(request, ArchiveRequest::Now | ArchiveRequest::Repair) {
-            member.refresh_metadata(CALL_TIMEOUT).await;
             member
                 .metadata
                 .state()
@@ -113,8 +116,11 @@ impl ArchiveService {
         let audit = action.map(|action| {
             PendingAudit::new(move |outcome| access.audit().record(access.event(action, "cluster".to_owned(), outcome)))
         });
+        // A client would repeat a change that is already committed.
+        let is_committed =
+            matches!(request, ArchiveRequest::Enable { .. } | ArchiveRequest::Disable | ArchiveRequest::Repair);
         let status = self
-            .ask_leader(member, request)
+            .ask_leader(member, request, if is_committed { deadline } else { Instant::now() })
             .await
             .map_err(|why: String| ApiError::new(ErrorCode::NotReady, format!("{why}; try again")));
         if let Some(audit) = audit {
@@ -123,15 +129,24 @@ impl ArchiveService {
         status
     }
 
+    /// Sends a request to the metadata leader, and repeats it after failures until `retry_until`.
     pub(super) async fn ask_leader(
         self: &Arc<Self>,
         member: &Arc<Member>,
         request: ArchiveRequest,
+        retry_until: Instant,
     ) -> Result<ArchiveStatus, String> {
-        let leader = member.metadata.raft().status().leader_node.ok_or("the metadata group has no leader")?;
-        match self.ask(member, leader, Request::Client(request), CALL_TIMEOUT).await? {
-            Response::Status(status) => Ok(*status),
-            other => Err(format!("unexpected response {other:?}")),
+        loop {
+            let response = match member.metadata.raft().status().leader_node {
+                Some(leader) => self.ask(member, leader, Request::Client(request.clone()), CALL_TIMEOUT).await,
+                None => Err("the metadata group has no leader".to_owned()),
+            };
+            match response {
+                Ok(Response::Status(status)) => return Ok(*status),
+                Ok(other) => return Err(format!("unexpected response {other:?}")),
+                Err(why) if Instant::now() + RETRY_PAUSE >= retry_until => return Err(why),
+                Err(_) => sleep(RETRY_PAUSE).await,
+            }
         }
     }
 

@@ -158,7 +158,12 @@ impl ArchiveService {
         Box::pin(async move {
             let deadline = Instant::now() + CONFIRM_TIMEOUT;
             Ok(match request {
-                Request::Client(request) => Response::Status(self.serve_as_leader(member, request)?.into()),
+                Request::Client(request) => {
+                    // The next round of a deposed leader is before all points of its successor, however old they are.
+                    let confirmed = timeout_at(deadline, member.metadata.raft().linearize()).await;
+                    confirmed.ok().and_then(Result::ok).ok_or("the metadata leader cannot reach a majority")?;
+                    Response::Status(self.serve_as_leader(member, request)?.into())
+                }
                 Request::CheckMarker(token) => {
                     let (archive, node) = (own_archive(member)?, member.identity.node);
                     match archive.marker().await.map_err(|error| format!("node {node}: {error}"))? {

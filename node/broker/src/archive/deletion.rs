@@ -7,7 +7,7 @@ use quorate_node_cluster::Member;
 use quorate_protocol::ArchiveRequest;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{ArchiveService, archives, own_archive, text};
+use super::{ArchiveService, archives, calls::CALL_TIMEOUT, own_archive, text};
 
 /// The longest time that a request to delete topics waits for the backup.
 const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -32,6 +32,7 @@ impl ArchiveService {
         scrubs: bool,
         deadline: Instant,
     ) -> bool {
+        let is_current = member.config.archive.url.is_none() || member.refresh_metadata(CALL_TIMEOUT).await;
         let state = member.metadata.state();
         let needs_point = |topic: &TopicId| {
             let options = state.topic_options(*topic);
@@ -39,14 +40,14 @@ impl ArchiveService {
         };
         let topics: Vec<_> = topics.iter().copied().filter(needs_point).collect();
         if state.archive().schedule.is_none() || topics.is_empty() {
-            return true;
+            return is_current;
         }
         let point = Box::pin(async {
-            let archive = own_archive(member)?;
             loop {
-                self.wait_for_point(member).await?;
+                let (time_ms, archive) = (self.wait_for_point(member, deadline).await?, own_archive(member)?);
                 let newest = archive.newest(|_| true, |point| point.is_whole).await.map_err(text)?;
-                let point = newest.ok_or("the archive has no whole point")?;
+                let point =
+                    newest.filter(|point| point.time_ms >= time_ms).ok_or("this node does not see the new point")?;
                 match archives(member).check_objects(&archive, point, |topic| topics.contains(&topic), scrubs).await {
                     // This is the last chance to upload it again.
                     Err(error) if error.is_damage() => drop(self.report(member, &error)),
@@ -63,17 +64,20 @@ impl ArchiveService {
             .is_ok()
     }
 
-    /// Requests a whole point and waits for it, unless the backup is failing.
-    async fn wait_for_point(self: &Arc<Self>, member: &Arc<Member>) -> Result<(), String> {
-        let mut status = self.ask_leader(member, ArchiveRequest::Now).await?;
-        let (round, is_old) = (status.next_round, status.point.as_ref().is_none_or(|point| point.age > FAILING_AFTER));
+    /// Requests a whole point and returns its time, unless the backup is failing.
+    async fn wait_for_point(self: &Arc<Self>, member: &Arc<Member>, deadline: Instant) -> Result<i64, String> {
+        let mut status = self.ask_leader(member, ArchiveRequest::Now, deadline).await?;
+        // A new leader has no point yet, and the fault of its first round may have ended.
+        let (round, is_old) = (status.next_round, status.point.as_ref().is_some_and(|point| point.age > FAILING_AFTER));
         if let Some(error) = status.error.take_if(|_| is_old) {
             return Err(error);
         }
-        while status.point.is_none_or(|point| point.round < round) {
+        loop {
+            if let Some(point) = status.point.filter(|point| point.round >= round) {
+                return Ok(point.time_ms);
+            }
             sleep(POLL_INTERVAL).await;
-            status = self.ask_leader(member, ArchiveRequest::Status).await?;
+            status = self.ask_leader(member, ArchiveRequest::Status, deadline).await?;
         }
-        Ok(())
     }
 }

@@ -1,7 +1,8 @@
 //! Backups, restores and tiering. `docs/internals/archive.md` explains the design, and `quorate_archive` defines the objects.
 //!
 //! * `rounds.rs`: the metadata leader's task, which continues the newest point (`head.rs`). `cut.rs` chooses what a point
-//!   contains, and `collect.rs` has the nodes upload it (`upload.rs`). `upkeep.rs` checks, summarizes and sweeps the objects.
+//!   contains, and `collect.rs` has the nodes upload it (`upload.rs`). `upkeep.rs` checks, summarizes and sweeps the objects,
+//!   and `former_topics.rs` checks those of deleted topics.
 //! * `calls.rs`: the requests between nodes. `access.rs` finds out whether only this node cannot use the store.
 //! * `tiering.rs`: the task that lets the entries of tiered topics leave the disks.
 //! * `cluster_restore.rs` and `topic_restore.rs` choose a point, which `plan.rs` checks and describes. `restore.rs` builds the
@@ -15,6 +16,7 @@ mod cluster_restore;
 mod collect;
 mod cut;
 mod deletion;
+mod former_topics;
 mod head;
 mod offsets;
 mod periods;
@@ -109,6 +111,16 @@ impl ArchiveService {
         };
         sleep_until(begin).await;
     }
+}
+
+/// Fails unless this node's metadata is current, so that the client tries another node.
+async fn refresh(member: &Arc<Member>) -> Result<(), ApiError> {
+    let message = "this node cannot reach the metadata leader; see `quorate cluster health`";
+    member
+        .refresh_metadata(calls::CALL_TIMEOUT)
+        .await
+        .then_some(())
+        .ok_or_else(|| ApiError::new(ErrorCode::NotReady, message))
 }
 
 fn archives(member: &Member) -> &Archives {

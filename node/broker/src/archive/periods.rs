@@ -43,9 +43,10 @@ pub async fn periods(
         for &point in ends.iter().take(period.points as usize) {
             match archives.check_objects(archive, point, is_wanted, false).await {
                 // It may have expired meanwhile.
-                Err(error) if error.is_damage() && archive.horizon().await? <= point.round => {
-                    period.damage =
-                        Some(format!("the point of {} cannot be restored: {error}", moment::format(point.time_ms)));
+                Err(error) if archive.horizon().await? <= point.round => {
+                    let (time, action) =
+                        (moment::format(point.time_ms), if error.is_damage() { "restored" } else { "checked" });
+                    period.damage = Some(format!("the point of {time} cannot be {action}: {error}"));
                     break;
                 }
                 _ => {}

@@ -8,7 +8,6 @@ use std::{
 };
 
 use quorate_archive::{Archive, ArchiveError, Contents, PointName, Snapshot};
-use quorate_cluster_config::TopicId;
 use quorate_metadata::{ArchiveSchedule, BackupChange, MetadataCommand};
 use quorate_node_cluster::{Member, every};
 use quorate_protocol::{ArchivePoint, ArchiveVerification};
@@ -24,8 +23,9 @@ use super::{
     archives,
     calls::CALL_TIMEOUT,
     collect::is_recovered,
+    former_topics::FormerTopics,
     head::{FULL_EVERY_POINTS, Head},
-    own_archive, text,
+    own_archive, refresh, text,
     upkeep::may_sweep,
     upload::Round,
 };
@@ -68,8 +68,7 @@ pub(super) struct Progress {
     pub(super) damage: BTreeMap<Finder, String>,
     /// A point that was the newest one when the store lacked it.
     pub(super) missing_point: Option<PointName>,
-    /// The topic of the damage that [`Finder::Deleted`] has found.
-    pub(super) damaged_topic: Option<TopicId>,
+    pub(super) former_topics: FormerTopics,
     /// The URLs of damaged objects, which the next upkeep reads.
     pub(super) suspects: BTreeSet<String>,
     pub(super) is_upkeep_requested: bool,
@@ -226,6 +225,11 @@ impl ArchiveService {
         let settings = Round { number: round, time_ms, repairs: head.repairs, spread };
         let (contents, flaw) = self.collect(member, settings, cut, (head, &renewed)).await?;
         self.check_unknown_chains(member, &archive, &contents, head).await?;
+        // The level may have risen meanwhile, and a point must not have an older format than its pieces.
+        if member.metadata.state().tracks_backup().is_err() {
+            refresh(member).await.map_err(|error| error.message)?;
+        }
+        let archive = own_archive(member)?;
 
         let previous = head.snapshot.as_ref();
         let is_current = |previous: &&Snapshot| {
@@ -268,7 +272,7 @@ impl ArchiveService {
         let repairs = member.metadata.state().archive().repairs;
         if head.take_if(|head| head.repairs < repairs).is_some() {
             let mut progress = self.progress.lock();
-            (progress.damage, progress.missing_point) = Default::default();
+            (progress.damage, progress.missing_point, progress.former_topics) = Default::default();
         }
         if let Err(error) = archive.marker().await {
             // A lifecycle rule deletes the marker first, because it is the oldest object.

@@ -14,11 +14,11 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{
     ArchiveService, archive_of, archives,
-    calls::{CALL_TIMEOUT, Request, Response},
+    calls::{Request, Response},
     invalid,
     offsets::offsets_of,
     plan::{catalog, plan, time_warning, topics_of},
-    text,
+    refresh, text,
 };
 use crate::{access::Access, commands::execute, errors};
 
@@ -147,7 +147,7 @@ impl ArchiveService {
         request: RestoreRequest,
         deadline: Instant,
     ) -> Result<RestorePlan, ApiError> {
-        member.refresh_metadata(CALL_TIMEOUT).await;
+        refresh(member).await?;
         let (state, RestoreTopicRequest { name, new_name, .. }) = (member.metadata.state(), &request.topic);
         let level = if request.with_groups { state.tracks_backup() } else { state.allows_archive() };
         level.map_err(|not_yet| errors::below_level(&not_yet))?;

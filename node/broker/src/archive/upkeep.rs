@@ -3,7 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_archive::{Archive, ArchiveError, Inventory, Lifetime, PointName, Snapshot, Track};
+use quorate_archive::{Archive, ArchiveError, Inventory, PointName, Snapshot, Track};
 use quorate_metadata::Catalog;
 use quorate_node_cluster::Member;
 use quorate_raft::{WallClock, is_due};
@@ -24,8 +24,6 @@ use super::{
 /// A node reports this many objects in this time, and each once. A restore that fails keeps meeting them.
 const REPORTED_MAX: usize = 16;
 const REPORT_INTERVAL: Duration = Duration::from_secs(600);
-/// The number of deleted topics that one upkeep checks.
-const DELETED_PER_TURN: usize = 8;
 
 /// The objects that a point needs.
 pub(super) struct Findings {
@@ -56,42 +54,7 @@ async fn check_before(member: &Member, archive: &Archive, newest: &Snapshot) -> 
     inventory.into_values().find_map(|needs| needs.pack_error).map_or(Ok(()), Err)
 }
 
-/// Returns the damage in the last point of a topic that the newest point no longer has.
-async fn damage_of(member: &Member, archive: &Archive, topic: &Lifetime) -> Result<Option<String>, ArchiveError> {
-    let Some(point) = topic.last_whole else { return Ok(None) };
-    let error = match archives(member).check_objects(archive, point, |id| id == topic.id, false).await {
-        Err(error) if error.is_damage() => error,
-        checked => return checked.map(|()| None),
-    };
-    // A repair acknowledges the damage of earlier points.
-    let is_needed = archive.horizon().await? <= point.round
-        && archive.repairs_at(point).await == Ok(member.metadata.state().archive().repairs);
-    Ok(is_needed.then(|| format!("{error}, which the last point of the former topic {} needs", topic.name)))
-}
-
 impl ArchiveService {
-    /// Checks some former topics, beginning with the one whose damage is being reported. A failure does not end a report.
-    async fn check_deleted(&self, member: &Member, archive: &Archive, mut topics: Vec<Lifetime>, turn: u64) {
-        topics.retain(|topic| topic.has_ended);
-        let (reported, turns) = (self.progress.lock().damaged_topic, topics.len().div_ceil(DELETED_PER_TURN).max(1));
-        let of_turn = topics.chunks(DELETED_PER_TURN).nth((turn % turns as u64) as usize).unwrap_or_default();
-        let (first, mut found) = (topics.iter().find(|topic| Some(topic.id) == reported), (None, None));
-        for topic in first.into_iter().chain(of_turn) {
-            match damage_of(member, archive, topic).await {
-                Ok(Some(damage)) => {
-                    found = (Some(topic.id), Some(damage));
-                    break;
-                }
-                Err(_) if Some(topic.id) == reported => return,
-                Err(error) => tracing::warn!(%error, topic = %topic.name, "cannot check the objects of a former topic"),
-                Ok(None) => {}
-            }
-        }
-        let mut progress = self.progress.lock();
-        progress.damaged_topic = found.0;
-        progress.set_damage(Finder::Deleted, found.1);
-    }
-
     /// `turn` selects the objects that are read in full.
     pub(super) async fn upkeep(
         self: Arc<Self>,
@@ -113,7 +76,7 @@ impl ArchiveService {
                 match archive.lifetimes(topics_of, Some(newest.name.round)).await {
                     // A repair of the newest point must not wait for these checks.
                     Ok(_) if is_requested => {}
-                    Ok(topics) => self.check_deleted(&member, &archive, topics, turn).await,
+                    Ok(topics) => self.check_former_topics(&member, &archive, topics, turn).await,
                     Err(error) => tracing::warn!(%error, "cannot summarize the points of the archive"),
                 }
             }
