@@ -119,7 +119,8 @@ async fn topics_are_created_described_and_deleted() {
     let mut client = Client::connect(&server.address).await;
     let topics = vec![
         topic("new", 3, &[("retention.ms", "-1"), ("cleanup.policy", "delete")]),
-        topic("new", -1, &[]),
+        topic("twice", -1, &[]),
+        topic("twice", 2, &[]),
         topic("none", 0, &[]),
         topic("_quorate/x", 1, &[]),
         topic("archived", 1, &[("cleanup.policy", "archive")]),
@@ -129,14 +130,14 @@ async fn topics_are_created_described_and_deleted() {
         let request = CreateTopicsRequest { topics: topics.clone(), validate_only, ..CreateTopicsRequest::default() };
         let created = client.call(7, &request).await.topics;
         let codes: Vec<_> = created.iter().map(|topic| topic.error_code).collect();
-        let twice = if validate_only { ErrorCode::NONE } else { ErrorCode::TOPIC_ALREADY_EXISTS };
+        let twice = ErrorCode::INVALID_REQUEST;
         let refused = [
             ErrorCode::INVALID_PARTITIONS,
             ErrorCode::INVALID_TOPIC_EXCEPTION,
             ErrorCode::INVALID_CONFIG,
             ErrorCode::INVALID_REPLICATION_FACTOR,
         ];
-        assert_eq!(codes, [[ErrorCode::NONE, twice].as_slice(), &refused].concat(), "{created:#?}");
+        assert_eq!(codes, [[ErrorCode::NONE, twice, twice].as_slice(), &refused].concat(), "{created:#?}");
         assert_eq!((created[0].num_partitions, created[0].replication_factor), (3, 1));
     }
     let known = client.call(12, &MetadataRequest::default()).await;
@@ -149,10 +150,16 @@ async fn topics_are_created_described_and_deleted() {
 
     let by_id = DeleteTopicsRequestTopic { topic_id: known.topics[0].topic_id, ..DeleteTopicsRequestTopic::default() };
     let by_name = DeleteTopicsRequestTopic { name: Some("new".to_owned()), ..DeleteTopicsRequestTopic::default() };
-    let request = DeleteTopicsRequest { topics: vec![by_id, by_name], ..DeleteTopicsRequest::default() };
-    let deleted = client.call(6, &request).await.responses;
-    assert_eq!((deleted[0].error_code, deleted[0].name.as_deref()), (ErrorCode::NONE, Some("new")));
-    assert_eq!(deleted[1].error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    let of_another = DeleteTopicsRequestTopic { topic_id: by_id.topic_id + 1, ..by_name.clone() };
+    for (topics, code) in [
+        (vec![by_name.clone(), by_id.clone()], ErrorCode::INVALID_REQUEST),
+        (vec![of_another], ErrorCode::INVALID_REQUEST),
+        (vec![by_id], ErrorCode::NONE),
+        (vec![by_name], ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+    ] {
+        let deleted = client.call(6, &DeleteTopicsRequest { topics, ..DeleteTopicsRequest::default() }).await.responses;
+        assert_eq!((deleted[0].error_code, deleted[0].name.as_deref()), (code, Some("new")));
+    }
     server.stop().await;
 }
 
@@ -276,12 +283,16 @@ async fn partitions_are_added_and_never_taken_away() {
     let mut client = server.with_topic("growing", 2).await;
     let grow = |count| CreatePartitionsRequestTopic { name: "growing".to_owned(), count, assignments: None };
     let unknown = CreatePartitionsRequestTopic { name: "unknown".to_owned(), ..grow(9) };
-    let topics = vec![grow(5), grow(2), grow(-1), grow(i32::MAX), unknown];
+    let requests =
+        [vec![grow(6), grow(7)], vec![grow(5)], vec![grow(2)], vec![grow(-1)], vec![grow(i32::MAX), unknown]];
     for validate_only in [true, false] {
-        let request = CreatePartitionsRequest { topics: topics.clone(), validate_only, timeout_ms: 10_000 };
-        let codes: Vec<_> = client.call(3, &request).await.results.iter().map(|result| result.error_code).collect();
+        let (mut codes, twice) = (Vec::new(), ErrorCode::INVALID_REQUEST);
+        for topics in requests.clone() {
+            let request = CreatePartitionsRequest { topics, validate_only, timeout_ms: 10_000 };
+            codes.extend(client.call(3, &request).await.results.iter().map(|result| result.error_code));
+        }
         let [too_few, missing] = [ErrorCode::INVALID_PARTITIONS, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION];
-        assert_eq!(codes, [ErrorCode::NONE, too_few, too_few, too_few, missing]);
+        assert_eq!(codes, [twice, twice, ErrorCode::NONE, too_few, too_few, too_few, missing]);
         let known = client.call(12, &MetadataRequest::default()).await;
         assert_eq!(known.topics[0].partitions.len(), if validate_only { 2 } else { 5 });
     }
@@ -329,7 +340,7 @@ async fn configurations_are_described_and_changed_or_refused_by_name() {
         (change("retention.ms", 0, Some("60000")), ErrorCode::NONE),
         (change("retention.ms", 1, None), ErrorCode::NONE),
         (change("retention.ms", 0, Some("-2")), ErrorCode::INVALID_CONFIG),
-        (change("retention.ms", 0, None), ErrorCode::INVALID_CONFIG),
+        (change("retention.ms", 0, None), ErrorCode::INVALID_REQUEST),
         (change("segment.bytes", 0, Some("5000")), ErrorCode::INVALID_CONFIG),
         (change("cleanup.policy", 2, Some("archive")), ErrorCode::INVALID_CONFIG),
         (change("min.insync.replicas", 0, Some("1")), ErrorCode::NONE),

@@ -21,11 +21,11 @@ async fn deleted_topics_are_complete_in_a_format_that_all_nodes_can_read() {
         assert!(sdk.back_up_before_deletion(&orders).await.unwrap());
         sdk.append(&orders).records([Record::new("last", 1)]).await.unwrap();
 
-        let topic_names = ["unknown", "orders", "orders"].map(str::to_owned).to_vec();
+        let topic_names = ["unknown", "orders"].map(str::to_owned).to_vec();
         let request = DeleteTopicsRequest { topic_names, timeout_ms: 30_000, ..DeleteTopicsRequest::default() };
         let codes: Vec<_> = client.call(5, &request).await.responses.iter().map(|topic| topic.error_code).collect();
         let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
-        assert_eq!(codes, [unknown, ErrorCode::NONE, unknown]);
+        assert_eq!(codes, [unknown, ErrorCode::NONE]);
         let mut request = RestoreRequest::from(RestoreTopicRequest::new(orders.clone()));
         request.is_dry_run = true;
         assert_eq!(sdk.restore(request).await.unwrap().topics, [(orders, vec![1])]);

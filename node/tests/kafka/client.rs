@@ -115,6 +115,11 @@ fn partition_error(partition: &quorate_kafka_protocol::messages::MetadataRespons
     partition.error_code
 }
 
+/// The leader epoch of the first batch.
+pub(crate) fn leader_epoch(batches: &[u8]) -> i32 {
+    i32::from_be_bytes(batches[12..16].try_into().unwrap())
+}
+
 /// A batch of records with these values.
 pub(crate) fn batch<V: Into<Vec<u8>>>(values: impl IntoIterator<Item = V>, stamp: ProducerStamp) -> Bytes {
     let mut batch = BatchBuilder::new(Compression::None);

@@ -6,9 +6,14 @@ use quorate::{Address, ProducerRecord, Record, TopicName};
 use quorate_cluster_config::NodeConfig;
 use quorate_kafka_protocol::{
     ErrorCode,
-    messages::{FetchRequest, InitProducerIdRequest},
+    messages::{
+        DeleteRecordsRequest, DeleteRecordsRequestPartition, DeleteRecordsRequestTopic, FetchRequest,
+        InitProducerIdRequest,
+    },
 };
-use quorate_record::{Compression, DecodeLimits, ProducerStamp, decode_batch, filler, split_batches};
+use quorate_record::{
+    Compression, DecodeLimits, ProducerStamp, UNPROTECTED_SIZE, decode_batch, filler, split_batches, stamp,
+};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -16,7 +21,7 @@ use tokio::{
 };
 
 use crate::{
-    client::{Client, PATIENCE, eventually, fetch},
+    client::{Client, PATIENCE, eventually, fetch, leader_epoch},
     lookups::ask,
     server::Server,
     topic_configs::{change, create},
@@ -42,6 +47,11 @@ fn record(text: &str, timestamp_ms: i64) -> Record {
     let (key, value) = text.split_once('=').map_or((text, None), |(key, value)| (key, Some(value)));
     let bytes = |text: &str| text.to_owned().into();
     Record { key: (!key.is_empty()).then(|| bytes(key)), value: value.map(bytes), ..Record::new("", timestamp_ms) }
+}
+
+fn is_filler(batches: &[u8], offset: i64) -> bool {
+    let (filler, epoch) = (filler(offset), leader_epoch(batches));
+    epoch > 0 && batches == [&stamp(&filler, offset, epoch), &filler[UNPROTECTED_SIZE..]].concat()
 }
 
 impl Partition {
@@ -90,7 +100,7 @@ impl Partition {
                 return "deleted during the read".to_owned();
             }
             let (batches, before) = (response.records.unwrap().into_bytes(), position);
-            if batches == filler(end - 1) {
+            if is_filler(&batches, end - 1) {
                 found.push(format!("|{}", end - 1));
                 break;
             }
@@ -194,7 +204,7 @@ async fn tombstones_expire_and_consumers_cross_the_gaps_at_both_ends() {
     let request = FetchRequest { min_bytes: 1 << 20, ..fetch(TOPIC, [(0, 2)], 2 * PATIENCE) };
     let response = partition.client.fetch(&request).await.remove(0);
     assert_eq!((response.log_start_offset, response.high_watermark), (0, 5));
-    assert_eq!(response.records.unwrap().into_bytes(), filler(4));
+    assert!(is_filler(&response.records.unwrap().into_bytes(), 4));
     let response = partition.client.fetch(&fetch(TOPIC, [(0, 5)], Duration::ZERO)).await.remove(0);
     assert!(response.records.unwrap().is_empty());
     partition.write("b").await;
@@ -343,4 +353,20 @@ async fn a_slow_pass_becomes_overdue_and_is_cancelled_with_its_policy_or_its_top
     sleep(Duration::from_secs(35)).await;
     assert_eq!([partition.metric("passes_total").await, partition.metric("failures_total").await], [Some(0.0); 2]);
     partition.server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_are_deleted_on_request_only_if_the_policy_includes_deletion() {
+    for (policy, code, left) in
+        [("compact", ErrorCode::POLICY_VIOLATION, "0a 1b"), ("compact,delete", ErrorCode::NONE, "1b")]
+    {
+        let mut partition = Partition::start(&[("cleanup.policy", policy)]).await;
+        partition.write("a=1").await;
+        partition.write("b=1").await;
+        let partitions = vec![DeleteRecordsRequestPartition { partition_index: 0, offset: 1 }];
+        let topics = vec![DeleteRecordsRequestTopic { name: TOPIC.to_owned(), partitions }];
+        let deleted = partition.client.call(2, &DeleteRecordsRequest { topics, timeout_ms: 10_000 }).await;
+        assert_eq!((deleted.topics[0].partitions[0].error_code, partition.read().await.as_str()), (code, left));
+        partition.server.stop().await;
+    }
 }

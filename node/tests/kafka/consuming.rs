@@ -128,3 +128,14 @@ async fn offsets_are_found_by_place() {
     assert_eq!(ask(&[-1, -2]).await, [(0, 2), (42, -1)], "nobody asks for a partition twice");
     server.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deletion_does_not_look_like_a_disk_failure_to_a_waiting_fetch() {
+    let server = Server::start().await;
+    let mut client = server.with_topic("orders", 1).await;
+    let sent = client.send(FETCH, &fetch("orders", [(0, 0)], PATIENCE)).await;
+    server.sdk().await.delete_topic(&"orders".parse().unwrap()).await.unwrap();
+    let code = client.receive::<FetchResponse>(&sent).await.responses[0].partitions[0].error_code;
+    assert!(matches!(code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::NOT_LEADER_OR_FOLLOWER), "{code}");
+    server.stop().await;
+}

@@ -86,6 +86,6 @@ async fn consumers_hear_where_a_leader_epoch_ends() {
     assert_eq!(end_of(&mut client, current, current + 1).await, (ErrorCode::NONE, -1, -1), "there was no such epoch");
     assert_eq!(end_of(&mut client, current - 1, current).await.0, ErrorCode::FENCED_LEADER_EPOCH);
     assert_eq!(end_of(&mut client, current + 1, current).await.0, ErrorCode::UNKNOWN_LEADER_EPOCH);
-    assert_eq!(end_of(&mut client, current, -1).await.0, ErrorCode::INVALID_REQUEST);
+    assert_eq!(end_of(&mut client, current, -1).await, (ErrorCode::NONE, -1, -1));
     server.stop().await;
 }

@@ -7,9 +7,10 @@ use quorate_kafka_protocol::{
     ErrorCode,
     messages::{
         AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsRequestPartition,
-        AlterPartitionReassignmentsRequestTopic, DescribeQuorumRequest, DescribeQuorumRequestPartition,
-        DescribeQuorumRequestTopic, ElectLeadersRequest, ElectLeadersRequestTopic, FetchRequest,
-        ListPartitionReassignmentsRequest, MetadataRequest,
+        AlterPartitionReassignmentsRequestTopic, CreatePartitionsRequest, CreatePartitionsRequestAssignment,
+        CreatePartitionsRequestTopic, CreateTopicsRequest, CreateTopicsRequestAssignment, CreateTopicsRequestTopic,
+        DescribeQuorumRequest, DescribeQuorumRequestPartition, DescribeQuorumRequestTopic, ElectLeadersRequest,
+        ElectLeadersRequestTopic, FetchRequest, ListPartitionReassignmentsRequest, MetadataRequest,
     },
 };
 use quorate_record::ProducerStamp;
@@ -220,5 +221,46 @@ async fn the_verification_tool_reads_every_replica() {
         };
         until("the replica serves the record", has_record).await;
     }
+    nodes.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_partitions_are_on_the_nodes_that_their_request_names() {
+    let nodes = Nodes::start(3, |_, _, _| {}).await;
+    let sdk = nodes.sdk(&nodes.config(0).listen).await;
+    until("the level rises", async || {
+        sdk.cluster_info().await.is_ok_and(|info| info.metadata_level >= 7 && info.nodes.len() == 3)
+    })
+    .await;
+    let (mut client, invalid) = (Client::connect(&nodes.config(0).listen).await, ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+    for (second, code) in [
+        ((2, vec![3, 2]), invalid),
+        ((1, vec![3]), invalid),
+        ((1, vec![3, 4]), invalid),
+        ((1, vec![3, 2]), ErrorCode::NONE),
+    ] {
+        let assigned = |(partition_index, broker_ids)| CreateTopicsRequestAssignment { partition_index, broker_ids };
+        let (name, assignments) = (TOPIC.to_owned(), [second, (0, vec![3, 1])].map(assigned).into());
+        let topics = vec![CreateTopicsRequestTopic {
+            name,
+            num_partitions: -1,
+            replication_factor: -1,
+            assignments,
+            configs: Vec::new(),
+        }];
+        assert_eq!(
+            client.call(7, &CreateTopicsRequest { topics, ..Default::default() }).await.topics[0].error_code,
+            code
+        );
+    }
+    for (count, broker_ids, code) in [(4, vec![3, 1], invalid), (3, vec![3], invalid), (3, vec![3, 1], ErrorCode::NONE)]
+    {
+        let assignments = Some(vec![CreatePartitionsRequestAssignment { broker_ids }]);
+        let topics = vec![CreatePartitionsRequestTopic { name: TOPIC.to_owned(), count, assignments }];
+        let request = CreatePartitionsRequest { topics, timeout_ms: 30_000, validate_only: false };
+        assert_eq!(client.call(3, &request).await.results[0].error_code, code);
+    }
+    let wanted = [(3, vec![3, 1]), (3, vec![3, 2]), (3, vec![3, 1])];
+    until("the replicas and leaders are as assigned", async || placement(&mut client).await == wanted).await;
     nodes.stop().await;
 }

@@ -58,7 +58,7 @@ async fn what_is_wrong_with_one_partition_does_not_concern_the_others() {
     let expected = [
         [ErrorCode::NONE, ErrorCode::CORRUPT_MESSAGE, ErrorCode::INVALID_RECORD].as_slice(),
         &[unknown, unknown, ErrorCode::INVALID_RECORD, ErrorCode::NONE, ErrorCode::INVALID_REQUEST],
-        &[unknown, ErrorCode::INVALID_TOPIC_EXCEPTION, ErrorCode::INVALID_TOPIC_EXCEPTION],
+        &[unknown; 3],
     ];
     assert_eq!(codes(&response), expected.concat(), "{response:#?}");
     server.stop().await;

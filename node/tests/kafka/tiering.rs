@@ -52,5 +52,8 @@ async fn a_partition_that_cannot_be_downloaded_does_not_hold_back_the_others() {
             "{wanted}"
         );
     }
+    let (_, first_local, _) = crate::lookups::ask(&mut client, "events", -4).await;
+    let (_, last_tiered, _) = crate::lookups::ask(&mut client, "events", -5).await;
+    assert!(first_local >= 20 && (first_local - 1..40).contains(&last_tiered), "{first_local} {last_tiered}");
     server.stop().await;
 }

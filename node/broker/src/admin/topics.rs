@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorate_cluster_config::{ClusterRight, NodeId, TopicOptionChanges, limits, topic_options::PROTECTED};
-use quorate_metadata::{MetadataCommand, MetadataReply, TopicAlteration};
+use quorate_metadata::{MetadataCommand, MetadataReply, MetadataState, TopicAlteration};
 use quorate_node_cluster::Member;
 use quorate_protocol::{
     AlterTopicRequest, ApiError, CreateTopicRequest, ErrorCode, TopicInfo, TopicSelector, TopicsRequest, WithOptions,
@@ -20,12 +20,21 @@ fn invalid(error: impl ToString) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, error.to_string())
 }
 
-/// Waits briefly if the cluster is about to reach the level at which it can store `options`. A new cluster does so only
-/// shortly after it starts, and users may send commands immediately.
+/// Waits briefly while the cluster is about to reach the level that a request needs. A new cluster does so only shortly
+/// after it starts, and users may send requests immediately.
+pub async fn wait_for_level(member: &Member, is_early: impl Fn(&MetadataState) -> bool) {
+    let is_early = || is_early(&member.metadata.state());
+    if is_early() {
+        let mut applied = member.metadata.applied_end();
+        drop(
+            timeout(limits::METADATA_WAIT_MAX, async { while is_early() && applied.changed().await.is_ok() {} }).await,
+        );
+    }
+}
+
+/// Waits for the level at which the cluster can store `options`, as [`wait_for_level`] does.
 pub async fn wait_for_options(member: &Member, options: &TopicOptionChanges) {
-    let mut applied = member.metadata.applied_end();
-    let is_early = || !options.is_empty() && member.metadata.state().awaits_topic_options();
-    drop(timeout(limits::METADATA_WAIT_MAX, async { while is_early() && applied.changed().await.is_ok() {} }).await);
+    wait_for_level(member, |state| !options.is_empty() && state.awaits_topic_options()).await;
 }
 
 /// Creates a topic and returns its description.

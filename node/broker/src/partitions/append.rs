@@ -256,6 +256,11 @@ impl Checked {
         self.replica.term()
     }
 
+    /// Returns the first offset that the partition retains.
+    pub fn log_start_offset(&self) -> u64 {
+        self.replica.log_start_offset()
+    }
+
     /// Restricts the append to `term`, if given. In any other term, the batch is rejected.
     pub fn within(self, term: Option<u64>) -> Self {
         Self { term, ..self }

@@ -73,6 +73,13 @@ pub async fn offsets(
     Ok(OffsetsResponse { offset })
 }
 
+/// Looks up the first retained offset on the leader's disk, and the last one that is tiered.
+pub fn tiers(member: &Member, id: PartitionId) -> Result<(u64, Option<u64>), ApiError> {
+    let replica = find(member, id)?;
+    replica.check_leader().map_err(|error| errors::of_proposal(id, &error))?;
+    Ok(replica.tiers())
+}
+
 /// Looks up the offset of the first record with a timestamp at or after a time, or else the end offset.
 pub async fn offset_at_timestamp(
     member: &Arc<Member>,

@@ -20,7 +20,7 @@ use quorate_protocol::{
     APPEND_TIMES_SINCE, ApiError, CompactedRange, ErrorCode, Isolation, ServeFrom, TRANSACTIONS_SINCE,
 };
 use quorate_raft::{FetchError, Fetched, PartitionReplica, ProposeError};
-use quorate_record::{BatchHeader, UNPROTECTED_SIZE, filler, is_transactional, without_log_append_time};
+use quorate_record::{BatchHeader, UNPROTECTED_SIZE, filler, is_transactional, stamp, without_log_append_time};
 use tokio::time::Instant;
 
 use crate::{
@@ -230,7 +230,7 @@ impl PartitionReader {
             Isolation::Committed => self.replica.read_committed(offset, bytes_max).await,
             Isolation::Uncommitted => self.replica.read_uncommitted(offset, bytes_max).await,
         };
-        let Fetched { mut frames, mut compacted } = match fetched {
+        let Fetched { mut frames, mut compacted, end_epoch } = match fetched {
             Ok(fetched) => fetched,
             Err(error) => return Err(self.check().err().unwrap_or_else(|| unreadable(self.id, offset, &error))),
         };
@@ -257,9 +257,13 @@ impl PartitionReader {
             Some(last) => filled.unwrap_or(last.next_offset) < visible_end,
             None => filled.is_some() || offset < visible_end,
         };
-        let mut parts = parts(self.visible_batches(frames));
-        parts.extend(filled.map(|end| filler(end.cast_signed() - 1)));
-        Ok(Batches { parts, is_cut, compacted: reported })
+        let mut batches = self.visible_batches(frames);
+        if let Some(last) = filled.map(|end| end.cast_signed() - 1) {
+            // franz-go orders the positions that it commits by their epochs first.
+            let filler = filler(last);
+            batches.push((stamp(&filler, last, end_epoch.unwrap_or(-1)), filler.slice(UNPROTECTED_SIZE..)));
+        }
+        Ok(Batches { parts: parts(batches), is_cut, compacted: reported })
     }
 
     /// Keeps the batches before the first one of a transaction, if the client cannot read that. Returns true if there is one.

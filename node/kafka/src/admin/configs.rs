@@ -23,7 +23,7 @@ use crate::{
         EncodedResponse,
         error::KafkaError,
         frames::Frame,
-        request_limits::{self, distinct},
+        request_limits::{self, distinct, reject_duplicates},
     },
 };
 
@@ -72,11 +72,12 @@ fn described(member: &Member, names: &Names, request: DescribeConfigsRequest) ->
 /// Handles AlterConfigs, which replaces all configs: those that the request omits are reset to their defaults.
 pub(crate) async fn replace(member: &Arc<Member>, names: &Names, request: AlterConfigsRequest) -> AlterConfigsResponse {
     let mut responses = Vec::with_capacity(request.resources.len());
-    for resource in request.resources {
-        let given = resource.configs.iter().filter(|config| config.value.is_some());
+    for (unique, resource) in reject_duplicates(request.resources, |one| (one.resource_type, one.resource_name.clone()))
+    {
+        let given = resource.configs.iter();
         let operations: Vec<_> = given.map(|config| (config.name.as_str(), SET, config.value.as_deref())).collect();
         let changes = TopicOptionChanges::new().reset_others();
-        let target = (resource.resource_type, resource.resource_name);
+        let target = (resource.resource_type, resource.resource_name, unique);
         responses.push(change_resource(member, names, target, changes, &operations, request.validate_only).await);
     }
     AlterConfigsResponse { responses, ..AlterConfigsResponse::default() }
@@ -89,12 +90,13 @@ pub(crate) async fn change(
     request: IncrementalAlterConfigsRequest,
 ) -> IncrementalAlterConfigsResponse {
     let mut responses = Vec::with_capacity(request.resources.len());
-    for resource in request.resources {
+    for (unique, resource) in reject_duplicates(request.resources, |one| (one.resource_type, one.resource_name.clone()))
+    {
         let given = resource.configs.iter();
         let operations: Vec<_> =
             given.map(|config| (config.name.as_str(), config.config_operation, config.value.as_deref())).collect();
         let changes = TopicOptionChanges::new();
-        let target = (resource.resource_type, resource.resource_name);
+        let target = (resource.resource_type, resource.resource_name, unique);
         responses.push(change_resource(member, names, target, changes, &operations, request.validate_only).await);
     }
     IncrementalAlterConfigsResponse { responses, ..IncrementalAlterConfigsResponse::default() }
@@ -103,12 +105,13 @@ pub(crate) async fn change(
 async fn change_resource(
     member: &Arc<Member>,
     names: &Names,
-    (resource_type, resource_name): (i8, String),
+    (resource_type, resource_name, unique): (i8, String, Result<(), KafkaError>),
     changes: TopicOptionChanges,
     operations: &[Operation<'_>],
     validate_only: bool,
 ) -> AlterConfigsResponseResource {
     let changed = match resource_type {
+        _ if unique.is_err() => unique,
         TOPIC => topic_configs::change(member, names, &resource_name, changes, operations, validate_only).await,
         other => {
             let first_set = operations.iter().find(|(_, operation, _)| *operation != DELETE).map(|(name, ..)| *name);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::{TryFutureExt, future::ready};
 use quorate_cluster_config::TopicOptionChanges;
 use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
@@ -13,10 +14,13 @@ use quorate_metadata::TopicAlteration;
 use quorate_node_cluster::Member;
 use tokio::time::Instant;
 
-use super::alter_topic::alter;
+use super::{alter_topic::alter, assignments};
 use crate::{
     session::names::Names,
-    wire::{error::KafkaError, request_limits::deadline},
+    wire::{
+        error::KafkaError,
+        request_limits::{deadline, reject_duplicates},
+    },
 };
 
 pub(crate) async fn handle(
@@ -26,8 +30,9 @@ pub(crate) async fn handle(
 ) -> CreatePartitionsResponse {
     let deadline = deadline(request.timeout_ms);
     let mut results = Vec::with_capacity(request.topics.len());
-    for topic in request.topics {
-        let (error_code, error_message) = match create(member, names, &topic, request.validate_only, deadline).await {
+    for (unique, topic) in reject_duplicates(request.topics, |topic| topic.name.clone()) {
+        let created = ready(unique).and_then(|()| create(member, names, &topic, request.validate_only, deadline));
+        let (error_code, error_message) = match created.await {
             Ok(()) => (ErrorCode::NONE, None),
             Err(KafkaError { code, message }) => (code, message),
         };
@@ -43,10 +48,6 @@ async fn create(
     validate_only: bool,
     deadline: Instant,
 ) -> Result<(), KafkaError> {
-    if requested.assignments.as_ref().is_some_and(|assignments| !assignments.is_empty()) {
-        let message = "manual replica assignment is not supported: specify only the partition count";
-        return Err(KafkaError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
-    }
     let state = member.metadata.state();
     let topic = names.find(&state, &requested.name, 0, ApiKey::CreatePartitions)?;
     let (now, wanted) = (topic.config.partitions, u32::try_from(requested.count).unwrap_or(0));
@@ -57,11 +58,21 @@ async fn create(
         );
         return Err(KafkaError::new(ErrorCode::INVALID_PARTITIONS, message));
     }
+    let brokers: Vec<_> = requested.assignments.iter().flatten().map(|one| &one.broker_ids[..]).collect();
+    if ![0, (wanted - now) as usize].contains(&brokers.len()) {
+        return Err(assignments::invalid(format!(
+            "the request adds {} partitions, but assigns {}",
+            wanted - now,
+            brokers.len()
+        )));
+    }
+    let targets = assignments::check(member, now, &brokers, topic.config.replication_factor).await?;
     let alteration = TopicAlteration { partitions: Some(wanted), ..TopicAlteration::default() };
-    alter(member, names.access(), topic, alteration, TopicOptionChanges::new(), validate_only, deadline).await.map_err(
-        |error| match error.code {
+    alter(member, names.access(), topic, alteration, TopicOptionChanges::new(), validate_only, deadline)
+        .await
+        .map_err(|error| match error.code {
             ErrorCode::INVALID_REQUEST => KafkaError { code: ErrorCode::INVALID_PARTITIONS, ..error },
             _ => error,
-        },
-    )
+        })?;
+    if validate_only { Ok(()) } else { assignments::apply(member, names.access(), topic.id, targets, deadline).await }
 }

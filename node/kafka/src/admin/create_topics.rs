@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryFutureExt, future::ready, stream};
 use quorate_cluster_config::{TopicConfig, TopicOptionChanges, TopicOptions, limits::PARTITIONS_ON_FIRST_USE};
 use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
@@ -11,20 +11,24 @@ use quorate_kafka_protocol::{
         CreateTopicsResponseTopic,
     },
 };
-use quorate_metadata::MetadataRefusal;
+use quorate_metadata::{MetadataRefusal, Targets};
 use quorate_node_broker::{admin, errors};
 use quorate_node_cluster::{Member, replication_factor as own_replication_factor};
 use quorate_protocol::{CreateTopicRequest, WithOptions};
 use tokio::time::Instant;
 
 use super::{
+    assignments,
     auto_create::create_with_leaders,
     topic_configs::{self, invalid_config},
     validate_only::dry_run,
 };
 use crate::{
     session::names::Names,
-    wire::{error::KafkaError, request_limits::deadline},
+    wire::{
+        error::KafkaError,
+        request_limits::{deadline, reject_duplicates},
+    },
 };
 
 /// The number of topics of one request that are created concurrently. Most of the time is spent waiting for leader
@@ -37,8 +41,9 @@ const TOPICS_WITH_DEFAULTS_MAX: usize = 1_000;
 pub(crate) async fn handle(member: &Arc<Member>, names: &Names, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let deadline = deadline(request.timeout_ms);
     let validate_only = request.validate_only;
-    let responses = stream::iter(request.topics).enumerate().map(|(position, topic)| async move {
-        match create(member, names, &topic, validate_only, deadline).await {
+    let topics = reject_duplicates(request.topics, |topic| topic.name.clone());
+    let responses = stream::iter(topics).enumerate().map(|(position, (unique, topic))| async move {
+        match ready(unique).and_then(|()| create(member, names, &topic, validate_only, deadline)).await {
             Ok((topic_id, config, options)) => CreateTopicsResponseTopic {
                 name: topic.name,
                 topic_id,
@@ -73,17 +78,18 @@ async fn create(
     names.check_name(&member.metadata.state(), &name, ApiKey::CreateTopics)?;
     let changes = changes(topic);
     admin::wait_for_options(member, &changes).await;
-    let state = member.metadata.state();
-    let checked = config(topic, state.staying()).and_then(|mut config| {
+    let (targets, state) = (targets(member, topic).await, member.metadata.state());
+    let checked = targets.and_then(|targets| {
+        let mut config = config(topic, state.staying())?;
         let command = state.topic_creation(name.clone(), config.clone(), &changes, member.responsive_nodes());
         let command = command.map_err(invalid_config)?;
         let mut options = TopicOptions::default();
         changes.checked().and_then(|changes| options.apply(&changes, &mut config)).map_err(invalid_config)?;
-        Ok((command, config, options))
+        Ok((command, config, options, targets))
     });
     // As in Kafka, an existing topic takes precedence over invalid settings. With valid settings the metadata leader
     // decides, because this node may not have seen a recent deletion yet.
-    let (command, config, options) = checked.map_err(|invalid| match state.topic_named(&name) {
+    let (command, config, options, targets) = checked.map_err(|invalid| match state.topic_named(&name) {
         Some(_) => errors::of_refusal(&MetadataRefusal::TopicExists(name.clone())).into(),
         None => invalid,
     })?;
@@ -92,6 +98,7 @@ async fn create(
     }
     let request = WithOptions { topic: CreateTopicRequest { name, config }, options: changes };
     let created = create_with_leaders(member, names.access(), request, deadline).await?;
+    assignments::apply(member, names.access(), created.id, targets, deadline).await?;
     Ok((names.uuid(&member.metadata.state(), created.id), created.config, options))
 }
 
@@ -102,16 +109,34 @@ fn changes(topic: &CreateTopicsRequestTopic) -> TopicOptionChanges {
     last.into_iter().map(|(name, value)| (name.clone(), Some(value.clone()))).collect()
 }
 
+/// Checks the replica assignment, if there is one.
+async fn targets(member: &Member, topic: &CreateTopicsRequestTopic) -> Result<Targets, KafkaError> {
+    let Some(first) = topic.assignments.first() else { return Ok(Targets::new()) };
+    if (topic.num_partitions, topic.replication_factor) != (-1, -1) {
+        let message = "with a replica assignment, the partition count and the replication factor must be -1";
+        return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, message));
+    }
+    let by_index: BTreeMap<_, _> =
+        topic.assignments.iter().map(|one| (one.partition_index, &one.broker_ids[..])).collect();
+    if !by_index.keys().copied().eq((0..).take(topic.assignments.len())) {
+        return Err(assignments::invalid("the assignment must list each partition once, numbered from 0 without gaps"));
+    }
+    assignments::check(member, 0, &Vec::from_iter(by_index.into_values()), first.broker_ids.len() as u32).await
+}
+
 fn config(topic: &CreateTopicsRequestTopic, nodes: usize) -> Result<TopicConfig, KafkaError> {
-    if !topic.assignments.is_empty() {
-        let message = "manual replica assignment is not supported: specify a partition count and a replication factor";
-        return Err(KafkaError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
+    if let Some(config) = topic.configs.iter().find(|config| config.value.is_none()) {
+        return Err(invalid_config(format!("{} has no value; omit it to get the default", config.name)));
     }
     let mut config = TopicConfig {
         partitions: PARTITIONS_ON_FIRST_USE,
         replication_factor: own_replication_factor(nodes),
         ..topic_configs::defaults()
     };
+    if let Some(first) = topic.assignments.first() {
+        (config.partitions, config.replication_factor) =
+            (topic.assignments.len() as u32, first.broker_ids.len() as u32);
+    }
     // -1 selects the default, which nodes report as num.partitions. Other negative numbers are invalid, like 0.
     if topic.num_partitions != -1 {
         config.partitions = u32::try_from(topic.num_partitions).unwrap_or(0);

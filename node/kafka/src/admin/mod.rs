@@ -1,6 +1,7 @@
 //! The Kafka APIs for cluster metadata, topics, replica placement and configuration.
 
 mod alter_topic;
+mod assignments;
 mod auto_create;
 pub(crate) mod configs;
 pub(crate) mod create_partitions;

@@ -19,6 +19,7 @@ use quorate_node_cluster::Member;
 use quorate_protocol::ErrorCode as ApiCode;
 use tokio::time::Instant;
 
+use super::assignments;
 use crate::{
     session::names::{Names, broker, partition_of},
     wire::{error::KafkaError, request_limits::deadline},
@@ -102,10 +103,7 @@ fn nodes(
     brokers: &[i32],
     may_change_factor: bool,
 ) -> Result<Vec<NodeId>, KafkaError> {
-    let invalid = |message: String| KafkaError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message);
-    let node = |id: &i32| u64::try_from(*id).map(NodeId).map_err(|_| invalid(format!("{id} is not a valid broker id")));
-    let nodes = brokers.iter().map(node).collect::<Result<Vec<_>, _>>()?;
-    state.check_target(&nodes).map_err(|error| invalid(error.to_string()))?;
+    let nodes = assignments::nodes(state, brokers)?;
     let (now, wanted) = (topic.config.replication_factor, nodes.len());
     if !may_change_factor && wanted != now as usize {
         let message =

@@ -125,7 +125,9 @@ pub(super) async fn change(
                 let current = state.topic_options(topic.id).value(option, &topic.config);
                 changes.set(name, edit_list(&current.map(|list| list.value).unwrap_or_default(), operation, items))
             }
-            (SET | APPEND | SUBTRACT, None) => return Err(invalid_config(format!("{name} has no value"))),
+            (SET | APPEND | SUBTRACT, None) => {
+                return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, format!("{name} has no value")));
+            }
             _ => return Err(invalid_config(format!("{name} does not support this operation; use SET or DELETE"))),
         };
     }

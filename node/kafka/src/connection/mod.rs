@@ -44,7 +44,7 @@ const SLICES_MAX: usize = 64;
 struct InFlightRequest {
     task: JoinHandle<EncodedResponse>,
     /// True if the task is aborted when the connection closes. False for the requests that a client sends last, because
-    /// some clients disconnect without reading the response.
+    /// some clients disconnect without reading the response, and for those that must not stop between two steps.
     abort_on_close: bool,
     /// Dropped once the response is sent.
     _unsent: Option<oneshot::Sender<()>>,
@@ -153,7 +153,8 @@ async fn read(
                 ApiKey::TxnOffsetCommit,
                 ApiKey::EndTxn,
             ];
-            let abort_on_close = !last.contains(&prefix.api);
+            let stepwise = [ApiKey::CreateTopics, ApiKey::CreatePartitions, ApiKey::ElectLeaders];
+            let abort_on_close = !last.contains(&prefix.api) && !stepwise.contains(&prefix.api);
             let task = tokio::spawn(dispatch::handle(session.clone(), frame));
             InFlightRequest { task, abort_on_close, _unsent: Some(unsent), _active: active }
         });

@@ -83,7 +83,7 @@ fn group(state: &MetadataState, names: &Names, version: i16, info: ModernGroupIn
         client_id: member.client,
         client_host: String::new(),
         subscribed_topic_names: member.topics.iter().map(|name| names.local_name(name)).collect(),
-        subscribed_topic_regex: member.pattern,
+        subscribed_topic_regex: Some(member.pattern.unwrap_or_default()),
         assignment: assignment(state, names, &member.assigned),
         target_assignment: assignment(state, names, &member.target),
         member_type: if version >= 1 { CONSUMER_MEMBER_TYPE } else { -1 },

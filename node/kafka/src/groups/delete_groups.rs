@@ -9,7 +9,11 @@ use quorate_kafka_protocol::{
 };
 use quorate_node_cluster::Member;
 
-use crate::{groups, session::Session, wire::error::KafkaError};
+use crate::{
+    groups,
+    session::Session,
+    wire::{error::KafkaError, request_limits::distinct},
+};
 
 pub(crate) async fn handle(
     member: &Arc<Member>,
@@ -17,7 +21,7 @@ pub(crate) async fn handle(
     request: DeleteGroupsRequest,
 ) -> DeleteGroupsResponse {
     let mut results = Vec::with_capacity(request.groups_names.len());
-    for group_id in request.groups_names {
+    for group_id in distinct(request.groups_names, String::clone) {
         let error_code = delete(member, session, &group_id).await.map_or_else(|error| error.code, |()| ErrorCode::NONE);
         results.push(DeleteGroupsResponseGroup { group_id, error_code });
     }

@@ -38,10 +38,7 @@ async fn delete(
     let group = groups::parse(member, &session.names, ApiKey::OffsetDelete, &request.group_id)?;
     let state = member.metadata.state();
     let id = |topic: &OffsetDeleteRequestTopic, number: i32| -> Result<PartitionId, ErrorCode> {
-        Ok(PartitionId {
-            topic: session.names.find(&state, &topic.name, 0, ApiKey::OffsetDelete)?.id,
-            index: names::partition(number)?,
-        })
+        names::partition_of(session.names.find(&state, &topic.name, 0, ApiKey::OffsetDelete)?, number)
     };
     let for_topic = |topic: &OffsetDeleteRequestTopic| {
         let partitions = topic.partitions.iter();

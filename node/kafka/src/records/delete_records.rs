@@ -84,6 +84,10 @@ async fn delete(
     deadline: Instant,
 ) -> Result<u64, KafkaError> {
     let (topic, partition) = (topic?, names::partition(requested.partition_index)?);
+    if !member.metadata.state().topic_options(topic).has_retention() {
+        // The old records of a compacted topic are the current values of their keys.
+        return Err(ErrorCode::POLICY_VIOLATION.into());
+    }
     let before = match requested.offset {
         HIGH_WATERMARK => {
             let last = OffsetsRequest { topic, partition, query: OffsetQuery::Last };

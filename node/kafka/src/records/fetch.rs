@@ -149,7 +149,7 @@ async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest) 
                 isolation,
             ));
         }
-        topics.push((topic.topic, topic.topic_id, topic.partitions.len()));
+        topics.push((topic.topic, topic.topic_id, topic.partitions.len(), found.ok()));
     }
     drop::<Arc<MetadataState>>(state);
     drop(rack);
@@ -177,10 +177,17 @@ async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest) 
         wait(found, changed(&session.client.parking_budget(), &fetches), until).await;
     }
     let mut fetches = fetches.into_iter().map(|partition| partition.into_response(isolation));
-    let responses = topics.into_iter().map(|(topic, topic_id, count)| FetchResponseTopic {
-        topic,
-        topic_id,
-        partitions: fetches.by_ref().take(count).collect(),
+    let state = member.metadata.state();
+    let responses = topics.into_iter().map(|(topic, topic_id, count, id)| {
+        let mut partitions: Vec<_> = fetches.by_ref().take(count).collect();
+        // A deletion during the wait stops the replicas, which is not a failure of their disks.
+        let is_stopped =
+            |partition: &&mut FetchResponsePartition| partition.error_code == ErrorCode::KAFKA_STORAGE_ERROR;
+        for partition in partitions.iter_mut().filter(is_stopped).filter(|_| id.is_some_and(|id| state.was_deleted(id)))
+        {
+            partition.error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+        }
+        FetchResponseTopic { topic, topic_id, partitions }
     });
     FetchResponse { responses: responses.collect(), ..FetchResponse::default() }
 }
@@ -364,7 +371,6 @@ fn code(code: ErrorCode) -> ErrorCode {
         | ErrorCode::FENCED_LEADER_EPOCH
         | ErrorCode::TOPIC_AUTHORIZATION_FAILED
         | ErrorCode::KAFKA_STORAGE_ERROR => code,
-        ErrorCode::INVALID_TOPIC_EXCEPTION => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         _ => ErrorCode::NOT_LEADER_OR_FOLLOWER,
     }
 }

@@ -35,9 +35,9 @@ const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 /// The record with the largest timestamp.
 const MAX_TIMESTAMP: i64 = -3;
-/// The earliest offset on the broker's local disks, which hold all records.
+/// The earliest offset on the broker's local disks.
 const EARLIEST_LOCAL: i64 = -4;
-/// The latest offset in tiered storage, which is not supported.
+/// The latest offset that is read from the archive once it has left the disks.
 const LATEST_TIERED: i64 = -5;
 
 /// Handles the request and encodes the response.
@@ -123,8 +123,12 @@ async fn find(
             Ok(ListOffsetsResponsePartition { offset, ..ListOffsetsResponsePartition::default() })
         }
         LATEST => boundary(OffsetQuery::Last).await,
-        EARLIEST | EARLIEST_LOCAL => boundary(OffsetQuery::First).await,
-        LATEST_TIERED => Ok(ListOffsetsResponsePartition::default()),
+        EARLIEST => boundary(OffsetQuery::First).await,
+        EARLIEST_LOCAL | LATEST_TIERED => {
+            let (first_local, last_tiered) = lookups::tiers(member, id)?;
+            let offset = if requested.timestamp == LATEST_TIERED { last_tiered } else { Some(first_local) };
+            Ok(ListOffsetsResponsePartition { offset: offset.map_or(-1, u64::cast_signed), ..Default::default() })
+        }
         MAX_TIMESTAMP => record(RecordTime::Greatest).await,
         time_ms if time_ms >= 0 => record(RecordTime::From(time_ms)).await,
         _ => Err(ErrorCode::UNSUPPORTED_VERSION.into()),

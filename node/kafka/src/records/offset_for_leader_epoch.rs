@@ -89,7 +89,8 @@ async fn find(
     deadline: Instant,
 ) -> Result<(i32, i64), KafkaError> {
     let id = PartitionId { topic: topic?, index: names::partition(requested.partition)? };
-    let epoch = u64::try_from(requested.leader_epoch).map_err(|_| ErrorCode::INVALID_REQUEST)?;
+    // A negative epoch is unknown, like a future one.
+    let epoch = u64::try_from(requested.leader_epoch).unwrap_or(u64::MAX);
     let lookups::EpochEnd { current, end } = lookups::end_of_epoch(member, id, epoch, deadline).await?;
     // The client's leader epoch is older or newer than this leader's.
     match u64::try_from(requested.current_leader_epoch) {

@@ -20,6 +20,7 @@ use quorate_kafka_protocol::{
 };
 use quorate_metadata::MetadataState;
 use quorate_node_broker::{
+    admin,
     partitions::{
         append::{self, Admitted, AppendRejection, Author, Checked},
         append_order::{AppendQueue, QueuedAppend},
@@ -28,7 +29,7 @@ use quorate_node_broker::{
 };
 use quorate_node_cluster::Member;
 use quorate_protocol::ProduceRequest as Append;
-use quorate_record::BatchHeader;
+use quorate_record::{BatchHeader, is_transactional};
 use tokio::task::consume_budget;
 
 use super::{
@@ -94,6 +95,7 @@ pub(crate) struct ProduceOrder {
 struct StartedAppend {
     queued: QueuedAppend<Admission>,
     sequenced: Option<SequencedBatch>,
+    log_start_offset: u64,
 }
 
 /// Queues the batches of a request behind earlier ones. The returned future waits for them to commit and produces the
@@ -108,6 +110,8 @@ pub(crate) async fn begin(
     let (header, size, is_oversized) = (frame.header.clone(), frame.size(), frame.is_oversized());
     let (request, claim) = frame.decode::<ProduceRequest>()?;
     request_limits::check_count(request.topic_data.iter().map(|topic| topic.partition_data.len()))?;
+    let is_early = |state: &MetadataState| state.kafka_batches().is_err_and(|not_yet| not_yet.older.is_empty());
+    admin::wait_for_level(member, is_early).await;
     // Wait for memory, and read no further requests meanwhile. Rejecting this request would let later batches overtake
     // it, and non-idempotent producers have many in flight.
     let is_led = || leads_any(&session, member, &request);
@@ -116,9 +120,10 @@ pub(crate) async fn begin(
     let acks = request.acks;
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0)).max(TIMEOUT_MIN);
     let state = member.metadata.state();
-    let writer = validate(&session, &state, header.version, &request);
-    let request_error = writer.as_ref().err().cloned().or_else(|| is_oversized.then(|| too_large(size)));
-    let writer = writer.ok().flatten();
+    let request_error = check_acks(acks).err().or_else(|| is_oversized.then(|| too_large(size)));
+    // As in Kafka, only a transactional batch needs the id. Some clients send an empty one with all others.
+    let mut writer = None;
+    let find_writer = || writer_of(&session, &state, header.version, request.transactional_id.as_deref());
     let author = state.kafka_batches().map(Author::Kafka);
     // All clients retry after this code.
     let author = author.map_err(|error| KafkaError::new(ErrorCode::NOT_ENOUGH_REPLICAS, error.to_string()));
@@ -136,21 +141,25 @@ pub(crate) async fn begin(
             let index = partition.index;
             let batch = partition.records.map(|records| detach(records.into_bytes(), size)).unwrap_or_default();
             let sequenced = BatchHeader::parse(&batch).ok();
+            let is_transactional = sequenced.is_some() && is_transactional(&batch);
+            let writer = is_transactional.then(|| writer.get_or_insert_with(find_writer).clone());
             let sequenced =
                 sequenced.and_then(|header| order.rejected.track(&topic.name, topic.topic_id, index, &header));
             let check = || {
+                let transaction =
+                    writer.transpose()?.map(|writer| (session.client.broker.transactions.clone(), writer));
                 let (topic, author) = (seen.add(*found.as_ref()?, index)?, *author.as_ref()?);
                 let partition = names::partition(index)?;
                 let append = Append { topic, partition, batch, expected_end_offset: None, timeout };
                 let validation = session.client.validation_budget();
-                let transaction = writer.clone().map(|writer| (session.client.broker.transactions.clone(), writer));
                 let claimed = claimed.as_mut();
                 Ok::<_, KafkaError>(append::check(member, &budget, validation, append, author, transaction, claimed)?)
             };
             let started = match check() {
                 Ok(checked) => {
+                    let log_start_offset = checked.log_start_offset();
                     let queued = order.queue.take(checked.partition, append(checked, sequenced.clone()).boxed()).await;
-                    Ok(StartedAppend { queued, sequenced })
+                    Ok(StartedAppend { queued, sequenced, log_start_offset })
                 }
                 Err(error) => Err(record_rejection(error, sequenced.as_ref(), None)),
             };
@@ -185,23 +194,22 @@ fn leads_any(session: &Session, member: &Member, request: &ProduceRequest) -> bo
     })
 }
 
-/// Checks the fields that apply to the whole request. Returns the writer of its transaction, if it is in one.
-fn validate(
-    session: &Session,
-    state: &MetadataState,
-    version: i16,
-    request: &ProduceRequest,
-) -> Result<Option<Writer>, KafkaError> {
-    if !ACKS.contains(&request.acks) {
-        let message = format!("acks is {}, but must be 0, 1 or all", request.acks);
-        return Err(KafkaError::new(ErrorCode::INVALID_REQUIRED_ACKS, message));
+fn check_acks(acks: i16) -> Result<(), KafkaError> {
+    if ACKS.contains(&acks) {
+        return Ok(());
     }
-    let Some(name) = &request.transactional_id else { return Ok(None) };
+    Err(KafkaError::new(ErrorCode::INVALID_REQUIRED_ACKS, format!("acks is {acks}, but must be 0, 1 or all")))
+}
+
+/// Returns the writer of the transactional batches of a request.
+fn writer_of(session: &Session, state: &MetadataState, version: i16, name: Option<&str>) -> Result<Writer, KafkaError> {
+    let message = "the batch is transactional, but the request has no transactional id";
+    let name = name.ok_or_else(|| KafkaError::new(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message))?;
     let id = session.names.transactional_id(state, name, ApiKey::Produce).map_err(|error| match error.code {
         ErrorCode::COORDINATOR_NOT_AVAILABLE => KafkaError { code: ErrorCode::NOT_ENOUGH_REPLICAS, ..error },
         _ => error,
     })?;
-    Ok(Some(Writer { id, adds: version >= ADDS_SINCE }))
+    Ok(Writer { id, adds: version >= ADDS_SINCE })
 }
 
 fn too_large(size: usize) -> KafkaError {
@@ -254,8 +262,9 @@ fn record_rejection(
 
 /// Waits for the outcome of a batch. The response lists at most `listed_max` invalid records.
 async fn finish(index: i32, started: Result<StartedAppend, KafkaError>, listed_max: usize) -> ProduceResponsePartition {
+    let log_start_offset = started.as_ref().map_or(-1, |started| started.log_start_offset.cast_signed());
     let appended = async {
-        let StartedAppend { queued, sequenced } = started?;
+        let StartedAppend { queued, sequenced, .. } = started?;
         let (admitted, in_flight) = queued.taken().await?;
         // The outcome may be unknown. The client then retries, and the batch is deduplicated if it was written.
         let outcome = admitted
@@ -270,6 +279,7 @@ async fn finish(index: i32, started: Result<StartedAppend, KafkaError>, listed_m
             index,
             base_offset: appended.base_offset.cast_signed(),
             log_append_time_ms: time_ms.unwrap_or(-1),
+            log_start_offset,
             ..ProduceResponsePartition::default()
         },
         Err(Rejection { error: KafkaError { code, message }, keyless }) => ProduceResponsePartition {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::{TryFutureExt, future::ready};
 use quorate_cluster_config::{Name, Quota, QuotaKind, QuotaOf};
 use quorate_kafka_protocol::{
     ApiKey, ErrorCode, Float64,
@@ -20,16 +21,20 @@ use quorate_protocol::SecurityRequest;
 use crate::{
     admin::validate_only::dry_run,
     session::Session,
-    wire::{error::KafkaError, request_limits::default_deadline},
+    wire::{
+        error::KafkaError,
+        request_limits::{default_deadline, reject_duplicates},
+    },
 };
 
 /// The only entity type that has quotas.
 const USER: &str = "user";
 const IN: &str = "producer_byte_rate";
 const OUT: &str = "consumer_byte_rate";
-/// Match types: an exact name, or the default entity. Any other value matches all entities.
+/// Match types: an exact name, the default entity, or all entities.
 const EXACTLY: i8 = 0;
 const DEFAULT: i8 = 1;
+const ALL: i8 = 2;
 
 pub(crate) async fn describe(
     session: &Session,
@@ -55,6 +60,11 @@ fn find(
 ) -> Result<Vec<DescribeClientQuotasResponseEntry>, KafkaError> {
     let state = member.metadata.state();
     session.names.check_cluster(&state, ApiKey::DescribeClientQuotas)?;
+    for component in &request.components {
+        if !matches!((component.match_type, &component._match), (EXACTLY, Some(_)) | (DEFAULT | ALL, _)) {
+            return Err(invalid("the match type must be 0 with a name, 1 for the default, or 2 for all"));
+        }
+    }
     // A strict filter without components matches only quotas that have no entity.
     if request.strict && request.components.is_empty() {
         return Ok(Vec::new());
@@ -94,8 +104,12 @@ pub(crate) async fn alter(
     request: AlterClientQuotasRequest,
 ) -> AlterClientQuotasResponse {
     let mut entries = Vec::with_capacity(request.entries.len());
-    for entry in request.entries {
-        let (error_code, error_message) = match alter_one(session, member, &entry, request.validate_only).await {
+    let entity = |entry: &AlterClientQuotasRequestEntry| {
+        Vec::from_iter(entry.entity.iter().map(|part| (part.entity_type.clone(), part.entity_name.clone())))
+    };
+    for (unique, entry) in reject_duplicates(request.entries, entity) {
+        let altered = ready(unique).and_then(|()| alter_one(session, member, &entry, request.validate_only));
+        let (error_code, error_message) = match altered.await {
             Ok(()) => (ErrorCode::NONE, None),
             Err(KafkaError { code, message }) => (code, message),
         };
@@ -113,7 +127,9 @@ async fn alter_one(
     let state = member.metadata.state();
     session.names.check_cluster(&state, ApiKey::AlterClientQuotas)?;
     let of = parse_entity(&entry.entity)?;
-    let numbers = entry.ops.iter().map(number).collect::<Result<Vec<_>, _>>()?;
+    let ops = reject_duplicates(entry.ops.clone(), |op| op.key.clone());
+    let numbers =
+        ops.into_iter().map(|(unique, op)| unique.and_then(|()| number(&op))).collect::<Result<Vec<_>, _>>()?;
     if validate_only {
         state.check_quotas_understood().map_err(|error| invalid(error.to_string()))?;
         let change = ChangeUsers { by: session.client.access.identity(), change: UserChange::SetQuota { of, numbers } };

@@ -51,11 +51,12 @@ impl FetchSession {
             Some(current) if current.next_epoch == epoch => current,
             Some(_) => return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH),
             None if epoch == 0 => Self { id: rand::random_range(1..=i32::MAX), version, ..Self::default() },
-            None if request.session_id == 0 => return Ok(None),
-            None if epoch > 0 => return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND),
+            None if epoch != -1 => return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND),
             None => {
-                // A consumer that is closing waits for this response.
-                request.max_wait_ms = 0;
+                // A consumer that is closing its session waits for this response. Without one, kafka-go sends the id -1.
+                if request.session_id > 0 {
+                    request.max_wait_ms = 0;
+                }
                 return Ok(None);
             }
         };

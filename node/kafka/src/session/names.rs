@@ -16,6 +16,10 @@ use crate::{log, wire::error::KafkaError};
 /// The upper half of the UUIDs of topics that were created before UUIDs depended on the cluster.
 const SHARED_UUID: u64 = u64::from_be_bytes(*b"quorate\x01");
 
+/// The APIs that tell an invalid topic name from an unknown one, as in Kafka.
+const VALIDATE_NAMES: [ApiKey; 4] =
+    [ApiKey::Metadata, ApiKey::DescribeConfigs, ApiKey::AlterConfigs, ApiKey::DescribeProducers];
+
 /// Returns the broker id of a node. Broker ids have 31 bits, which is more than any cluster needs.
 pub(crate) fn broker(node: NodeId) -> Option<i32> {
     i32::try_from(node.0).ok()
@@ -189,14 +193,15 @@ impl Names {
         uuid: u128,
         api: ApiKey,
     ) -> Result<&'a TopicRow, ErrorCode> {
-        if name.is_empty() {
+        if name.is_empty() && uuid != 0 {
             let topic = self.topic_id(state, uuid).and_then(|id| state.topic(id));
             let topic =
                 topic.filter(|topic| self.visible_name(&topic.name).is_some()).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
             return self.allow(state, topic, api, ErrorCode::UNKNOWN_TOPIC_ID);
         }
         let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
-        self.allow(state, state.topic_named(&self.parse(name)?).ok_or(unknown)?, api, unknown)
+        let name = self.parse(name).map_err(|invalid| if VALIDATE_NAMES.contains(&api) { invalid } else { unknown })?;
+        self.allow(state, state.topic_named(&name).ok_or(unknown)?, api, unknown)
     }
 
     /// Like [`find`](Self::find), for group members. The leader of a classic group also requests the topics of other

@@ -25,6 +25,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 const UNAUTHENTICATED_BYTES_MAX: usize = 8 << 10;
 /// The maximum size of a request other than Produce. It is enough to list all partitions of a large cluster.
 const NON_PRODUCE_BYTES_MAX: usize = 2 << 20;
+/// The memory for a few decoded partitions of a Produce request, which get an error response if they have no records.
+const PRODUCE_OVERHEAD: usize = 1 << 10;
 /// The maximum size of a Produce request that receives an error response instead of a closed connection. This is the
 /// default of Kafka's `socket.request.max.bytes`.
 const OVERSIZED_BYTES_MAX: usize = 100 << 20;
@@ -107,7 +109,7 @@ impl Frame {
     pub(crate) fn decode<R: Request>(mut self) -> Result<(R, Claim), CodecError> {
         let is_produce = self.header.api == ApiKey::Produce;
         // A Produce request consists mostly of records, which are not copied.
-        let memory_max = if is_produce { 2 * self.size + SIZE_MIN } else { decoded_max(self.size) };
+        let memory_max = if is_produce { 2 * self.size + PRODUCE_OVERHEAD } else { decoded_max(self.size) };
         let request = decode_request(&self.header, self.body, memory_max)?;
         if !is_produce {
             drop(self.claim.split(self.claim.units().saturating_sub(KEPT_RATIO * self.size)));

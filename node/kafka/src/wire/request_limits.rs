@@ -8,7 +8,7 @@ use quorate_kafka_protocol::ErrorCode;
 use quorate_metadata::TopicRow;
 use tokio::time::Instant;
 
-use super::close_reason::CloseReason;
+use super::{close_reason::CloseReason, error::KafkaError};
 
 /// The maximum total number of topics and partitions in a request.
 const ENTRIES_MAX: usize = 20_000;
@@ -33,7 +33,7 @@ impl SeenPartitions {
         partitions.map(|index| found.and_then(|id| self.add(id, index))).collect()
     }
 
-    /// Adds a partition and returns its topic id. Rejects a duplicate, as Kafka does.
+    /// Adds a partition and returns its topic id. Rejects a duplicate.
     pub(crate) fn add(&mut self, topic: TopicId, index: i32) -> Result<TopicId, ErrorCode> {
         if self.0.insert((topic, index)) { Ok(topic) } else { Err(ErrorCode::INVALID_REQUEST) }
     }
@@ -44,6 +44,17 @@ pub(crate) fn distinct<T, K: Eq + Hash>(mut items: Vec<T>, key: impl Fn(&T) -> K
     let mut seen = HashSet::new();
     items.retain(|one| seen.insert(key(one)));
     items
+}
+
+/// Pairs each entry of a request with an error if another one has the same `key`. They may contradict each other, so none applies.
+pub(crate) fn reject_duplicates<T, K: Eq + Hash>(
+    items: Vec<T>,
+    key: impl Fn(&T) -> K,
+) -> Vec<(Result<(), KafkaError>, T)> {
+    let mut seen = HashSet::new();
+    let repeated: HashSet<K> = items.iter().filter_map(|one| seen.replace(key(one))).collect();
+    let error = || KafkaError::new(ErrorCode::INVALID_REQUEST, "the request lists this entry more than once");
+    items.into_iter().map(|one| (if repeated.contains(&key(&one)) { Err(error()) } else { Ok(()) }, one)).collect()
 }
 
 /// Checks the total number of topics and partitions in a request, given the partition count of each topic.

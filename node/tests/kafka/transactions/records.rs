@@ -6,10 +6,10 @@ use quorate_kafka_protocol::{
         FetchResponse, ListOffsetsRequest, ListOffsetsRequestPartition, ListOffsetsRequestTopic, ProduceRequest,
     },
 };
-use quorate_record::{BatchBuilder, Compression, ProducerStamp, Record};
+use quorate_record::{BatchBuilder, Compression, ProducerStamp, Record, UNPROTECTED_SIZE, filler, stamp};
 
 use super::producer::{COMMITTED, ID, OK, OLDEST, Producer, TOPIC, UNCOMMITTED, V1, V2, fetching, read, start};
-use crate::client::{Client, FETCH, PATIENCE, PRODUCE, batch, eventually, produce, records};
+use crate::client::{Client, FETCH, PATIENCE, PRODUCE, batch, eventually, fetch, leader_epoch, produce, records};
 
 async fn offset_at(client: &mut Client, timestamp: i64, isolation_level: i8) -> i64 {
     let partition = ListOffsetsRequestPartition { timestamp, ..ListOffsetsRequestPartition::default() };
@@ -102,12 +102,10 @@ async fn a_batch_outside_of_its_transaction_is_rejected() {
     producer.write(1, "added").await;
     assert_eq!(producer.produce(0, "not added").await, Err(ErrorCode::INVALID_TXN_STATE));
     Producer::start(&server.address, "other", V1).await;
-    let plain = produce(TOPIC, [(0, batch(["no producer"], ProducerStamp::NONE))], -1);
     for (name, request) in [
         (None, producer.producing(1, "no id")),
         (Some("other"), producer.producing(1, "the id of another producer")),
         (Some("unknown"), producer.producing(0, "an unknown id")),
-        (Some(ID), plain),
     ] {
         let request = ProduceRequest { transactional_id: name.map(str::to_owned), ..request };
         let code = eventually(async || {
@@ -142,4 +140,30 @@ async fn retried_requests_have_no_second_effect() {
         assert_eq!(offset_at(&mut client, -1, COMMITTED).await, 2);
         server.stop().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_transactional_id_of_an_ordinary_batch_is_ignored() {
+    let (server, mut client) = start().await;
+    for name in ["", ID] {
+        let plain = produce(TOPIC, [(0, batch(["plain"], ProducerStamp::NONE))], -1);
+        let request = ProduceRequest { transactional_id: Some(name.to_owned()), ..plain };
+        assert_eq!(client.call(PRODUCE, &request).await.responses[0].partition_responses[0].error_code, OK);
+    }
+    assert_eq!(read(&mut client, 0, COMMITTED).await, ["plain"; 2]);
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_batch_that_stands_for_a_marker_has_its_leader_epoch() {
+    let (server, mut client) = start().await;
+    let mut producer = Producer::start(&server.address, ID, V1).await;
+    producer.write(0, "committed").await;
+    assert_eq!(producer.end(true).await, OK);
+    let mut from = async |offset| {
+        client.fetch(&fetch(TOPIC, [(0, offset)], PATIENCE)).await.remove(0).records.unwrap().into_bytes()
+    };
+    let (record, marker) = (from(0).await, from(1).await);
+    assert_eq!(marker[..UNPROTECTED_SIZE], stamp(&filler(1), 1, leader_epoch(&record)));
+    server.stop().await;
 }

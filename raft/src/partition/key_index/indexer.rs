@@ -142,7 +142,7 @@ impl PartitionReplica {
             }
             false => read,
         };
-        let Fetched { frames, compacted } = match read {
+        let Fetched { frames, compacted, .. } = match read {
             Err(_) if from < self.log_start_offset() => return Ok(()),
             read => read?,
         };

@@ -59,7 +59,7 @@ impl PartitionReplica {
         let mut survivors = Survivors::new(count);
         while !offsets.is_empty() {
             let from = offsets.start;
-            let Fetched { frames, compacted } = self.read_sparse(from, STEP_BYTES).await?;
+            let Fetched { frames, compacted, .. } = self.read_sparse(from, STEP_BYTES).await?;
             let end = compacted.map(|range| range.end).or(frames.last().map(|last| last.next_offset));
             offsets.start = end.filter(|end| *end > from).ok_or(FetchError::Missing(from))?;
             let added = self.decode(frames, move |frames| {

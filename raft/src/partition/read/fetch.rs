@@ -31,6 +31,8 @@ pub struct Fetched {
     pub frames: Vec<Frame>,
     /// Present if the read began in the compacted part of the log, or has left out batches. Otherwise they have no gaps.
     pub compacted: Option<CompactedRange>,
+    /// A leader epoch for a gap at the end: no earlier record has a greater one, and no later record a smaller one.
+    pub end_epoch: Option<i32>,
 }
 
 /// The offsets that a read with gaps covers, and the state of compaction that it saw.
@@ -97,7 +99,8 @@ impl PartitionReplica {
         let compaction = &committed.compaction;
         let copied_to = compaction.copied_to();
         if offset >= copied_to {
-            return Ok(Fetched { frames: self.read_originals(committed, offset, bytes_max).await?, compacted: None });
+            let frames = self.read_originals(committed, offset, bytes_max).await?;
+            return Ok(Fetched { end_epoch: epoch_of(frames.last()), frames, compacted: None });
         }
         if offset < committed.log_start_offset {
             return Err(FetchError::Missing(offset));
@@ -110,7 +113,8 @@ impl PartitionReplica {
         let end = frames.last().map_or(copied_to, |last: &Frame| last.next_offset);
         // At least 1, which is always true: 0 tells readers that a read has only the gaps of transactions.
         let range = CompactedRange { end, clean_to: compaction.clean_to().max(1), dropped_to: compaction.dropped_to };
-        Ok(Fetched { frames, compacted: Some(range) })
+        let last_term = || self.raft.store().log().term_of(committed.end_index.checked_sub(1)?)?.try_into().ok();
+        Ok(Fetched { end_epoch: epoch_of(frames.last()).or_else(last_term), frames, compacted: Some(range) })
     }
 
     /// Reads original batches from the one that holds `offset` on. Empty only at the high watermark or beyond.
@@ -211,6 +215,10 @@ impl Attempts<'_> {
         let before = std::mem::replace(&mut self.committed, self.replica.machine.now());
         before.end_index != self.committed.end_index
     }
+}
+
+pub(super) fn epoch_of(batch: Option<&Frame>) -> Option<i32> {
+    Some(batch?.stamp?.leader_epoch)
 }
 
 /// Returns true if the first batch holds `offset`, given that it ends after it.

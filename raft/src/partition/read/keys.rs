@@ -112,7 +112,7 @@ impl PartitionReplica {
                 return Ok(read);
             }
             let step_bytes = SCAN_BYTES.min(query.bytes_max.max(BATCH_BYTES_MIN));
-            let Fetched { frames, compacted } = self.read_committed(from, step_bytes).await?;
+            let Fetched { frames, compacted, .. } = self.read_committed(from, step_bytes).await?;
             let end = compacted.map(|range| range.end).or(frames.last().map(|last| last.next_offset));
             read.next_offset = end.ok_or(FetchError::Missing(from))?;
             read_bytes += step_bytes;

@@ -136,6 +136,14 @@ impl PartitionReplica {
         (first.base_offset.min(released.offset) > log_start_offset).then_some(first)
     }
 
+    /// Returns the first retained offset on this replica's disk, and the last retained one that may leave the disks.
+    #[must_use]
+    pub fn tiers(&self) -> (u64, Option<u64>) {
+        let (chain, start) = self.chain();
+        let first_local = self.first_after_released(start).map_or(start, |segment| segment.base_offset);
+        (first_local, (start..chain.released_end().offset).next_back())
+    }
+
     /// Finds a retained record by its timestamp among those before a segment.
     pub(in crate::partition) async fn record_in_archive(
         &self,

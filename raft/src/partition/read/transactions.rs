@@ -6,7 +6,7 @@ use quorate_archive::Seek;
 use quorate_log_engine::{Frame, FrameKind};
 use quorate_partition_state::transactions::{Aborted, decode_aborts};
 
-use super::fetch::release_surplus;
+use super::fetch::{epoch_of, release_surplus};
 use crate::{
     cold_reads::FetchError,
     partition::{CompactedRange, Fetched, PartitionReplica, machine::Committed},
@@ -111,7 +111,9 @@ impl PartitionReplica {
             return Ok(Fetched::default());
         }
         let mut fetched = self.read_at(committed, offset, bytes_max).await?;
-        fetched.frames.retain(|frame| frame.next_offset <= held_from);
+        let visible = fetched.frames.partition_point(|frame| frame.next_offset <= held_from);
+        fetched.end_epoch = epoch_of(fetched.frames.get(visible.saturating_sub(1))).or(fetched.end_epoch);
+        fetched.frames.truncate(visible);
         if let Some(range) = &mut fetched.compacted {
             range.end = range.end.min(held_from);
         }
