@@ -22,6 +22,9 @@ librdkafka's takes half an hour with its build.
 These start clusters of their own: closed, passwords and new-certificate (closed.py), revoked-key and waiting-fetch (revoked.py),
 capture, which listens in with tshark (capture.py), and upgrade, which closes a cluster of a released build under load (upgrade.py).
 
+These also start Apache Kafka: differential, which compares the responses of both (differential/), and migration, which follows the
+manual's recipe for MirrorMaker (migration.py).
+
 http-api is about the other interface: schemathesis sends requests that its description allows, and others (http_api.py).
 
     KAFKA=apache        use Apache Kafka instead of Quorate: you see whether a script that fails or Quorate is wrong. The end tells
@@ -45,10 +48,13 @@ import capture
 import closed
 import commands
 import connect
+import differential
 import exactly_once
 import http_api
 import judge
+import kafka_go
 import logins
+import migration
 import packages
 import pipelines
 import revoked
@@ -91,8 +97,11 @@ TESTS = {
     "spring-exactly-once": exactly_once.test_spring,
     "message-copier": exactly_once.test_copier,
     "franz-go-suite": suites.test_franz_go,
+    "kafka-go-suite": kafka_go.test,
     "kafka-python-suite": suites.test_kafka_python,
     "librdkafka-suite": suites.test_librdkafka,
+    "migration": migration.test,
+    "differential": differential.test,
     "http-api": http_api.test,
 }
 
