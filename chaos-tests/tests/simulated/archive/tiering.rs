@@ -146,11 +146,12 @@ async fn nothing_leaves_the_disks_before_it_was_read_back_and_damage_is_never_a_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_trim_does_not_overtake_an_upload() {
-    let source = Source::with(3, &[], 3_600 * SECOND, &[("QUORATE_ARCHIVE__BYTES_PER_SECOND", "200KiB")]).await;
+    // One node, because an election would end the upload with a partial point.
+    let source = Source::with(1, &[], 3_600 * SECOND, &[("QUORATE_ARCHIVE__BYTES_PER_SECOND", "200KiB")]).await;
     source.point(ArchiveRequest::Now).await;
     let client = &source.client;
     client.archive(ArchiveRequest::Disable).await.unwrap();
-    let config = TopicConfig { partitions: 1, replication_factor: 3, segment_bytes: SEGMENT, ..TopicConfig::default() };
+    let config = TopicConfig { partitions: 1, replication_factor: 1, segment_bytes: SEGMENT, ..TopicConfig::default() };
     client.create_topic(&name(TOPIC), config).await.unwrap();
     fill(client, 0..45).await;
     client.archive(ArchiveRequest::Enable { interval: SECOND, keep: 3_600 * SECOND }).await.unwrap();
