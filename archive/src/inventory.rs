@@ -72,7 +72,7 @@ impl Needs {
 pub type Inventory = BTreeMap<PartitionId, Needs>;
 
 impl Archives {
-    /// Checks the objects that a point needs for the `wanted` topics. With `scrubs`, it also reads as many as one scrub does.
+    /// Checks the objects that a point needs for the `wanted` topics. `scrub` has the turn and the suspects of an [`Archive::scrub`].
     ///
     /// # Errors
     /// If one is missing or damaged, or the store fails.
@@ -81,13 +81,13 @@ impl Archives {
         archive: &Archive,
         point: PointName,
         wanted: impl Fn(TopicId) -> bool,
-        scrubs: bool,
+        scrub: Option<(u64, BTreeSet<String>)>,
     ) -> Result<(), ArchiveError> {
         let is_wanted = |partition: PartitionId| wanted(partition.topic);
         let snapshot = archive.snapshot(point, is_wanted).await?;
         let mut inventory = self.inventory(archive, (&snapshot.contents.tracks, &snapshot.pieces), is_wanted).await?;
-        if scrubs {
-            archive.scrub(&mut inventory, 0, &BTreeSet::new()).await;
+        if let Some((turn, suspects)) = scrub {
+            archive.scrub(&mut inventory, turn, &suspects).await;
         }
         inventory.values().find_map(Needs::error).cloned().map_or(Ok(()), Err)
     }

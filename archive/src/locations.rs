@@ -60,19 +60,19 @@ impl Archives {
     /// Returns the archive of an earlier cluster, from the first location that has it.
     ///
     /// # Errors
-    /// If neither has it.
+    /// [`ArchiveError::NotFound`] if neither has it, or the error of one that cannot be read.
     pub async fn find(&self, cluster: ClusterId) -> Result<Archive, ArchiveError> {
-        let mut why = String::new();
+        let mut why = ArchiveError::NotFound(format!(
+            "cannot find the archive of cluster {cluster}; set archive.restore_from to it on all nodes, and restart them"
+        ));
         for archive in [self.source(cluster), self.own(cluster)].into_iter().flatten() {
             match archive.newest(|_| true, |_| true).await {
                 Ok(Some(_)) => return Ok(archive),
                 Ok(None) => {}
-                Err(error) => why = format!(" ({error})"),
+                Err(error) => why = error,
             }
         }
-        Err(ArchiveError::NotFound(format!(
-            "cannot find the archive of cluster {cluster}{why}; set archive.restore_from to it on all nodes, and restart them"
-        )))
+        Err(why)
     }
 
     /// Returns all archives that `archive.restore_from` selects.

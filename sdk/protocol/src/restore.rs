@@ -88,7 +88,7 @@ pub struct RestorePeriod {
     pub first_ms: i64,
     /// The time of the last one.
     pub last_ms: i64,
-    /// Their number.
+    /// Their number. With 0, `damage` says why the archive of an earlier cluster cannot be read.
     pub points: u64,
     /// The reason why the first or the last one cannot be restored. Only the newest whole periods are checked.
     pub damage: Option<String>,

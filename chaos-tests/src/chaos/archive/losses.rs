@@ -14,7 +14,7 @@ use crate::harness::eventually;
 
 /// Reads the objects that a point needs. One scrub covers an archive of this size.
 pub(super) async fn check(archive: &Archive, point: PointName) -> Result<(), String> {
-    Archives::default().check_objects(archive, point, |_| true, true).await.map_err(text)
+    Archives::default().check_objects(archive, point, |_| true, Some((0, BTreeSet::new()))).await.map_err(text)
 }
 
 impl Backup<'_> {

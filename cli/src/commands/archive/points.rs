@@ -51,10 +51,14 @@ struct PeriodView {
 
 pub(super) async fn run(context: &Context, PointsArgs { topic, from }: PointsArgs) -> Result<(), Failure> {
     let context = context.with_timeout_default(SEARCH_TIMEOUT);
-    let periods = match from.from {
+    let periods: Vec<RestorePeriod> = match from.from {
         Some(url) => offline::report("points", &url, topic.as_ref().map(ToString::to_string).as_deref()).await?,
         None => context.within("listing the points", context.connect().await?.restore_periods(topic.as_ref())).await?,
     };
+    let (periods, unreadable): (Vec<_>, Vec<_>) = periods.into_iter().partition(|period| period.points > 0);
+    for why in unreadable.into_iter().filter_map(|period| period.damage) {
+        warn(&format!("{why}; check archive.restore_from"));
+    }
     if let Some(topic) = topic.filter(|_| periods.is_empty()) {
         return Err(Failure::message(format!(
             "the archive has no topic {topic}, it may have expired or have archive=false; omit the name to see the deleted topics"

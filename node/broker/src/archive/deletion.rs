@@ -48,7 +48,8 @@ impl ArchiveService {
                 let newest = archive.newest(|_| true, |point| point.is_whole).await.map_err(text)?;
                 let point =
                     newest.filter(|point| point.time_ms >= time_ms).ok_or("this node does not see the new point")?;
-                match archives(member).check_objects(&archive, point, |topic| topics.contains(&topic), scrubs).await {
+                let scrub = scrubs.then(Default::default);
+                match archives(member).check_objects(&archive, point, |topic| topics.contains(&topic), scrub).await {
                     // This is the last chance to upload it again.
                     Err(error) if error.is_damage() => drop(self.report(member, &error)),
                     checked => return checked.map_err(text),

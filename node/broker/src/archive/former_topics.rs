@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_archive::{Archive, ArchiveError, Lifetime, PointName};
-use quorate_cluster_config::{PartitionId, TopicId};
+use quorate_cluster_config::TopicId;
 use quorate_node_cluster::Member;
 
 use super::{ArchiveService, archives, rounds::Finder};
@@ -48,15 +48,7 @@ impl FormerTopics {
     ) -> Result<Option<ArchiveError>, ArchiveError> {
         let Some(point) = topic.last_whole else { return Ok(None) };
         let suspects = self.damaged.iter().filter_map(|(_, error)| Some(error.object()?.to_owned())).collect();
-        let checked = async {
-            let is_wanted = |partition: PartitionId| partition.topic == topic.id;
-            let stored = archive.snapshot(point, is_wanted).await?;
-            let mut inventory =
-                archives(member).inventory(archive, (&stored.contents.tracks, &stored.pieces), is_wanted).await?;
-            archive.scrub(&mut inventory, turn, &suspects).await;
-            inventory.values().find_map(|needs| needs.error()).cloned().map_or(Ok(()), Err)
-        };
-        match checked.await {
+        match archives(member).check_objects(archive, point, |id| id == topic.id, Some((turn, suspects))).await {
             Err(error) if !error.is_damage() => Err(error),
             Err(_) if point.round < archive.horizon().await? => Ok(None),
             Err(error) if self.intact.contains(&topic.id) => Ok(Some(error)),

@@ -1,11 +1,13 @@
 //! The times that can be restored.
 
+use std::sync::Arc;
+
 use quorate_archive::{Archive, ArchiveError, Archives, Lifetime, PointName};
 use quorate_cluster_config::{TopicName, moment};
 use quorate_node_cluster::Member;
 use quorate_protocol::{ApiError, RestorePeriod};
 
-use super::{archive_of, archives, invalid, plan::topics_of, text};
+use super::{archives, calls::CALL_TIMEOUT, invalid, own_archive, plan::topics_of, text};
 
 /// The number of the newest whole periods whose first and last points are checked. Each check reads up to an hour of points.
 const CHECKED_MAX: usize = 8;
@@ -41,7 +43,7 @@ pub async fn periods(
     for (period, ends) in whole.into_iter().rev().take(CHECKED_MAX) {
         let is_wanted = |topic| period.topic.as_ref().is_none_or(|(_, id)| *id == topic);
         for &point in ends.iter().take(period.points as usize) {
-            match archives.check_objects(archive, point, is_wanted, false).await {
+            match archives.check_objects(archive, point, is_wanted, None).await {
                 // It may have expired meanwhile.
                 Err(error) if archive.horizon().await? <= point.round => {
                     let (time, action) =
@@ -60,15 +62,26 @@ pub async fn periods(
 ///
 /// # Errors
 /// If the store fails.
-pub async fn periods_of_cluster(member: &Member, name: Option<TopicName>) -> Result<Vec<RestorePeriod>, ApiError> {
+pub async fn periods_of_cluster(member: &Arc<Member>, name: Option<TopicName>) -> Result<Vec<RestorePeriod>, ApiError> {
+    // The points must be listed without a majority, too.
+    member.refresh_metadata(CALL_TIMEOUT).await;
     let (state, own, mut all) = (member.metadata.state(), member.identity.cluster, Vec::new());
     for cluster in state.archived_clusters(own).into_iter().rev() {
-        match archive_of(member, cluster).await {
+        let found = if cluster == own {
+            Ok(own_archive(member).map_err(invalid)?)
+        } else {
+            archives(member).find(cluster).await
+        };
+        match found {
             Ok(archive) => all.extend(
                 periods(archives(member), &archive, name.as_ref()).await.map_err(|error| invalid(text(error)))?,
             ),
-            Err(why) if cluster == own => return Err(invalid(why)),
-            Err(_) => {}
+            Err(ArchiveError::NotFound(_)) => {}
+            Err(error) => {
+                let mut unknown = RestorePeriod::default();
+                unknown.damage = Some(format!("the points of the earlier cluster {cluster} are not shown: {error}"));
+                all.push(unknown);
+            }
         }
     }
     // The next point may not be written yet.
