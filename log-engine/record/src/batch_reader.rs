@@ -80,6 +80,12 @@ impl BatchReader {
         })
     }
 
+    /// Also verifies the checksums of the compression format.
+    pub(crate) fn verifying_checksums(mut self) -> Self {
+        self.decompressor.iter_mut().for_each(Decompressor::verify_checksums);
+        self
+    }
+
     /// Returns the most memory that decompression takes at once, in bytes. Little of it is allocated before the first
     /// record is read. It is a few MiB at most, unless the producer chose a large window or block size.
     pub fn memory_size(&self) -> usize {

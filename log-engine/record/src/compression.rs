@@ -107,6 +107,9 @@ trait Pieces: Send {
     /// Appends the next piece, of at most `size_max` bytes. Returns false if no further piece follows.
     fn append_to(&mut self, plain: &mut Vec<u8>, size_max: usize) -> Result<bool, DecompressError>;
 
+    /// Makes it verify the checksums that it would skip. Call it before the first piece.
+    fn verify_checksums(&mut self) {}
+
     /// Returns the most memory that the decoder and the pieces in use take at once, in bytes. Little of it is allocated
     /// before the first piece.
     fn memory_size(&self) -> usize;
@@ -152,6 +155,11 @@ impl Decompressor {
             return Err(DecompressError::TooLarge.of_batch(self.codec, self.size_max));
         }
         Ok(())
+    }
+
+    /// See [`Pieces::verify_checksums`].
+    pub(crate) fn verify_checksums(&mut self) {
+        self.pieces.verify_checksums();
     }
 
     /// See [`Pieces::memory_size`].

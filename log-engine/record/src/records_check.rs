@@ -31,7 +31,7 @@ impl RecordsCheck {
         limits: &DecodeLimits,
         record_size_max: usize,
     ) -> Result<Self, BatchError> {
-        let reader = BatchReader::of_intact(batch, header, limits)?;
+        let reader = BatchReader::of_intact(batch, header, limits)?.verifying_checksums();
         Ok(Self { reader, header_count_max: limits.header_count_max, record_size_max, requires_keys: false })
     }
 

@@ -4,15 +4,16 @@
 //! allocates the block size that a frame claims (4 MiB and more for a batch of a hundred bytes), accepts a frame without an end,
 //! and can panic on frames with linked blocks.
 //!
-//! The frame's checksums are skipped: the batch's CRC has covered every byte.
+//! Readers skip the frame's checksums: the batch's CRC has covered every byte. New batches need correct ones, for Kafka's clients.
 //!
 //! Format: <https://github.com/lz4/lz4/blob/dev/doc/lz4_Frame_format.md>
 
-use std::io::Write;
+use std::{hash::Hasher, io::Write};
 
 use bytes::{Buf, Bytes};
 use lz4_flex::block::{DecompressError as BlockError, decompress_into};
 use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
+use twox_hash::XxHash32;
 
 use super::{DecompressError, Opened, Pieces};
 
@@ -25,7 +26,6 @@ const FLAG_CONTENT_SIZE: u8 = 0b0000_1000;
 const FLAG_CONTENT_CHECKSUM: u8 = 0b0000_0100;
 const FLAG_DICTIONARY: u8 = 0b0000_0001;
 const BLOCK_IS_PLAIN: u32 = 1 << 31;
-const CHECKSUM_SIZE: usize = 4;
 /// The greatest growth by decompression: each byte of a match's length adds at most 255 bytes.
 const EXPANSION_MAX: usize = 255;
 
@@ -46,7 +46,7 @@ pub(super) fn open(mut frame: Bytes, _size_max: usize) -> Opened {
     let descriptor = Descriptor::read(&mut blocks)?;
     let piece_size_max = descriptor.block_size_max.min(blocks.len().saturating_mul(EXPANSION_MAX));
     frame.advance(frame.len() - blocks.len());
-    Ok(Box::new(Blocks { descriptor, piece_size_max, remaining: frame }))
+    Ok(Box::new(Blocks { descriptor, piece_size_max, remaining: frame, content: None }))
 }
 
 /// The blocks of a frame.
@@ -54,15 +54,25 @@ struct Blocks {
     descriptor: Descriptor,
     piece_size_max: usize,
     remaining: Bytes,
+    /// The hash of the output so far. Present if checksums are verified.
+    content: Option<XxHash32>,
 }
 
 impl Pieces for Blocks {
     fn append_to(&mut self, plain: &mut Vec<u8>, size_max: usize) -> Result<bool, DecompressError> {
         let (descriptor, mut frame) = (&self.descriptor, &self.remaining[..]);
+        let (start, verifies) = (plain.len(), self.content.is_some());
+        let wrong = |field| Err(DecompressError::malformed(format!("the {field} checksum is wrong")));
+        if verifies && !descriptor.is_intact {
+            return wrong("header");
+        }
         let block_header = read_u32(&mut frame, "block header")?;
         if block_header == 0 {
             if descriptor.has_content_checksum {
-                take(&mut frame, CHECKSUM_SIZE, "content checksum")?;
+                let checksum = read_u32(&mut frame, "content checksum")?;
+                if self.content.as_ref().is_some_and(|content| content.finish_32() != checksum) {
+                    return wrong("content");
+                }
             }
             if !frame.is_empty() {
                 return Err(DecompressError::malformed(format!("{} bytes follow the frame", frame.len())));
@@ -83,10 +93,20 @@ impl Pieces for Blocks {
             decompress_block(block, descriptor.block_size_max, size_max, plain)?;
         }
         if descriptor.has_block_checksums {
-            take(&mut frame, CHECKSUM_SIZE, "block checksum")?;
+            let checksum = read_u32(&mut frame, "block checksum")?;
+            if verifies && XxHash32::oneshot(0, block) != checksum {
+                return wrong("block");
+            }
+        }
+        if let Some(content) = self.content.as_mut().filter(|_| descriptor.has_content_checksum) {
+            content.write(&plain[start..]);
         }
         self.remaining.advance(self.remaining.len() - frame.len());
         Ok(true)
+    }
+
+    fn verify_checksums(&mut self) {
+        self.content = Some(XxHash32::with_seed(0));
     }
 
     fn memory_size(&self) -> usize {
@@ -120,6 +140,8 @@ struct Descriptor {
     block_size_max: usize,
     has_block_checksums: bool,
     has_content_checksum: bool,
+    /// True if its own checksum is correct.
+    is_intact: bool,
 }
 
 impl Descriptor {
@@ -128,6 +150,7 @@ impl Descriptor {
         if magic != MAGIC {
             return Err(DecompressError::malformed(format!("expected magic {MAGIC:#010x}, found {magic:#010x}")));
         }
+        let start = *frame;
         let mut bytes = take(frame, 2, "frame descriptor")?;
         let (flags, block_descriptor) = (bytes.get_u8(), bytes.get_u8());
         if flags & FLAG_VERSION_MASK != FLAG_VERSION_1 {
@@ -150,8 +173,9 @@ impl Descriptor {
             // Skip the content size: the blocks have their own limits, and the stated size may be wrong.
             take(frame, size_of::<u64>(), "content size")?;
         }
-        take(frame, 1, "header checksum")?;
+        let checksum = XxHash32::oneshot(0, &start[..start.len() - frame.len()]).to_le_bytes()[1];
         Ok(Self {
+            is_intact: take(frame, 1, "header checksum")? == [checksum],
             block_size_max,
             has_block_checksums: flags & FLAG_BLOCK_CHECKSUMS != 0,
             has_content_checksum: flags & FLAG_CONTENT_CHECKSUM != 0,
@@ -252,5 +276,26 @@ mod tests {
         let one = compress(&text(100), 0).unwrap();
         let two = [&one[..], &one[..]].concat();
         assert!(matches!(decompress(&two, 1000), Err(DecompressError::Malformed(reason)) if reason.contains("follow")));
+    }
+
+    #[test]
+    fn each_wrong_checksum_is_found_on_request() {
+        let info = FrameInfo::new().block_mode(BlockMode::Independent).block_checksums(true).content_checksum(true);
+        let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
+        encoder.write_all(&[7; 100]).unwrap();
+        let frame = encoder.finish().unwrap();
+        let verified = |frame: Vec<u8>| {
+            let mut pieces = open(frame.into(), 100)?;
+            pieces.verify_checksums();
+            while pieces.append_to(&mut Vec::new(), 100)? {}
+            Ok(())
+        };
+        assert_eq!(verified(frame.clone()), Ok(()));
+        for (at, field) in [(6, "header"), (frame.len() - 9, "block"), (frame.len() - 1, "content")] {
+            let mut wrong = frame.clone();
+            wrong[at] ^= 1;
+            assert_eq!(crate::compression::all(open, &wrong, 100).unwrap(), [7; 100]);
+            assert_eq!(verified(wrong), Err(DecompressError::malformed(format!("the {field} checksum is wrong"))));
+        }
     }
 }
