@@ -7,6 +7,7 @@
 
 mod changes;
 mod compaction;
+mod deletion;
 mod error;
 mod linked;
 mod option;

@@ -99,6 +99,12 @@ impl TopicOptionChanges {
         self.iter().any(|(named, _)| named == name)
     }
 
+    /// Returns true if the option gets a value.
+    #[must_use]
+    pub fn sets(&self, name: &str) -> bool {
+        self.iter().any(|(named, value)| named == name && value.is_some())
+    }
+
     /// Returns the named options with their new values; `None` for a reset.
     pub fn iter(&self) -> impl Iterator<Item = (&str, Option<&str>)> {
         self.values.iter().map(|(name, value)| (name.as_str(), value.as_deref()))

@@ -1,7 +1,7 @@
 //! The field `options` in the bodies that create and alter topics.
 
 use quorate::{
-    TopicOptionChanges,
+    TopicInfo, TopicOptionChanges, TopicOptions,
     topic_options::{RETENTION_BYTES, RETENTION_MS, SEGMENT_BYTES},
 };
 use serde_json::Value;
@@ -39,4 +39,17 @@ pub(super) fn take<T: PartialSchema>(given: &mut Fields<T>) -> Result<TopicOptio
         return Err(Problem::malformed(format!("{field} and {option} are the same setting: specify only one of them")));
     }
     changes.checked().map_err(|error| Problem::malformed(error.to_string()))
+}
+
+/// Adds the contradictions in the settings of a request to the warning of its response.
+pub(super) fn warn<T: PartialSchema>(
+    warning: &mut Option<String>,
+    (topic, options): (&TopicInfo, &TopicOptions),
+    given: &Fields<T>,
+    changes: &TopicOptionChanges,
+) {
+    let is_given = |option: &str| changes.sets(option) || given.names().any(|field| FIELDS.contains(&(option, field)));
+    let all: Vec<_> =
+        warning.take().into_iter().chain(options.contradictions(&topic.name, &topic.config, is_given)).collect();
+    *warning = (!all.is_empty()).then(|| all.join("; "));
 }

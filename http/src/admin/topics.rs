@@ -106,9 +106,11 @@ pub(super) async fn put(
     let name = topic.name()?;
     let client = &caller.client;
     let changes = options::take(&mut given)?;
+    let has = |field: &str| given.names().any(|name| name == field);
     let view = |topic: &TopicInfo, options: &TopicOptions| {
         let mut view = CreatedView::with_options(topic, options);
-        view.warning.take_if(|_| given.names().any(|name| name == "retention_bytes"));
+        view.warning.take_if(|_| has("retention_bytes"));
+        options::warn(&mut view.warning, (topic, options), &given, &changes);
         Line(view)
     };
     let found = async |topic: TopicInfo| {
@@ -132,8 +134,9 @@ pub(super) async fn put(
     }
     let nodes = client.cluster_info().await?.nodes.iter().filter(|node| node.leaving.is_none()).count();
     let (mut config, mut options) = (settings::new(&given, nodes)?, TopicOptions::default());
+    let changes = changes.clone().with_chosen_limits(&config, has("retention_time"), has("retention_bytes"));
     options.apply(&changes, &mut config).map_err(|error| Problem::malformed(error.to_string()))?;
-    match client.create_topic_with_options(&name, config, changes.clone()).await {
+    match client.create_topic_with_options(&name, config, changes).await {
         Ok(topic) => Ok((StatusCode::CREATED, view(&topic, &options)).into_response()),
         // The topic was created concurrently. If the user may not see it, the original error is more useful.
         Err(error) if error.code() == Some(ErrorCode::TopicExists) => match client.topic(&name).await {
@@ -172,7 +175,10 @@ pub(super) async fn patch(
     caller.client.alter_topic(&name, &settings::change(&given, &changes)?).await?;
     let topic = caller.client.topic(&name).await?;
     let done = has_all_replicas(&caller.client, &topic).await;
-    Ok(Line(AlteredView::with_options(&topic, &caller.client.topic_options(&topic).await?, done)))
+    let options = caller.client.topic_options(&topic).await?;
+    let mut view = AlteredView::with_options(&topic, &options, done);
+    options::warn(&mut view.warning, (&topic, &options), &given, &changes);
+    Ok(Line(view))
 }
 
 async fn has_all_replicas(client: &Client, topic: &TopicInfo) -> bool {

@@ -28,7 +28,8 @@ impl Client {
     }
 
     /// Like [`create_topic`](Self::create_topic), and sets options in the same step. An option that stands for a field
-    /// of `config`, such as `retention.ms`, takes precedence.
+    /// of `config`, such as `retention.ms`, takes precedence. A topic that is protected, tiered or indexed by key loses the default
+    /// retention limits; to give it exactly 7 days or 10 GiB, set them as options.
     ///
     /// # Errors
     /// Also [`Error::Refused`] with [`ErrorCode::InvalidRequest`] if an option is rejected, or a node runs a build that
@@ -36,17 +37,22 @@ impl Client {
     pub async fn create_topic_with_options(
         &self,
         name: &TopicName,
-        config: TopicConfig,
+        mut config: TopicConfig,
         options: TopicOptionChanges,
     ) -> Result<TopicInfo, Error> {
         config.validate().map_err(|error| Error::InvalidArgument(format!("cannot create topic {name}: {error}")))?;
+        let mut applied = TopicOptions::default();
+        // The node reports invalid options.
+        drop(applied.apply(&options.checked().unwrap_or_default(), &mut config.clone()));
+        applied.adapt_defaults(&mut config);
+        let is_redundant = TopicOptions::EMPTY.first_difference(&options, &config).is_none();
         let deadline = Instant::now() + self.timeout();
         let request = WithOptions { topic: CreateTopicRequest { name: name.clone(), config }, options };
         let call = self.call(format!("create topic {name}")).about(Place::of_topic(name));
         let created = self.router().call_any_tracked(call, |api, context| {
             let request = request.clone();
             async move {
-                match request.options.is_empty() {
+                match request.options.is_empty() || is_redundant && api.version < TOPIC_OPTIONS_SINCE {
                     true => api.create_topic(context, request.topic).await,
                     false if api.version < TOPIC_OPTIONS_SINCE => Ok(Err(older_build())),
                     false => api.create_topic_with_options(context, request).await,

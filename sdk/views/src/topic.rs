@@ -119,7 +119,7 @@ pub struct CreatedView {
     /// The options that were set explicitly, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub options: BTreeMap<String, String>,
-    /// A warning if the retention time is unlimited, but the default size limit still deletes records.
+    /// A warning if settings contradict each other, such as an unlimited retention time and the default size limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
 }
@@ -143,7 +143,7 @@ pub struct AlteredView {
     /// The options that were set explicitly, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub options: BTreeMap<String, String>,
-    /// A warning if the retention time is unlimited, but the default size limit still deletes records.
+    /// A warning if settings contradict each other, such as an unlimited retention time and the default size limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
 }

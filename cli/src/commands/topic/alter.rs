@@ -129,10 +129,8 @@ pub(crate) async fn run(context: &Context, args: AlterArgs) -> Result<(), Failur
     if changes.names(INDEX_KEYS) && options.has_key_index() && !args.wait.is_zero() {
         key_index::wait(&context, &client, &after, args.wait).await?;
     }
-    if args.protected
-        && options.has_retention()
-        && (after.config.retention_time.is_some() || after.config.retention_bytes.is_some())
-    {
+    let has_limits = after.config.retention_time.is_some() || after.config.retention_bytes.is_some();
+    if args.protected && options.has_retention() && has_limits {
         warn(&format!(
             "topic {name} has retention limits, which still delete records; to keep all records, run `quorate topic alter \
              {name} --retention-time unlimited --retention-size unlimited`"
@@ -140,16 +138,21 @@ pub(crate) async fn run(context: &Context, args: AlterArgs) -> Result<(), Failur
     }
     let altered = AlteredView::with_options(&after, &options, done);
     options::warn_of_size_limit(name, altered.warning.as_ref());
-    if had_no_retention && options.has_retention() && !options::sets_limit(&after.config, &changes, true, true) {
+    if had_no_retention && options.has_retention() && !has_limits {
         warn(&format!(
             "retention applies to all keys of topic {name}, but it has no limits, so nothing is deleted; set one with \
              --retention-time or --retention-size"
         ));
     }
-    let sets_limit =
-        options::sets_limit(&after.config, &changes, args.retention_time.is_some(), args.retention_size.is_some());
-    options::warn_of_unused(name, &options, &changes, sets_limit);
-    context.show(&altered)
+    context.show(&altered)?;
+    options::explain(
+        &context,
+        &after,
+        &options,
+        &changes,
+        (args.retention_time.is_some(), args.retention_size.is_some()),
+    );
+    Ok(())
 }
 
 /// Waits until each partition has `factor` replicas. Returns false if it has not and `--wait` is 0.

@@ -27,14 +27,14 @@ retention limit is also given, the cleanup policy is compact,delete: that limit 
 the last of their key. A limit that is not given is unlimited.
 
 With --index-keys, the records of one key are read without a scan, and appends can have a condition on their key. Each \
-key must then be in the partition of the default partitioner, and no partitions can be added. A --protected topic has no \
-default retention limits. It cannot be deleted, trimmed or given a shorter retention until an administrator lifts the \
+key must then be in the partition of the default partitioner, and no partitions can be added. A --protected topic \
+cannot be deleted, trimmed or given a shorter retention until an administrator lifts the \
 protection.
 
 Examples:
   quorate topic create orders --partitions 4 --replication-factor 3
   quorate topic create events --partitions 8 --index-keys --protected
-  quorate topic create history --retention-time unlimited --retention-size unlimited --local-time 1d
+  quorate topic create history --local-time 1d
   quorate topic create users --compact
   quorate topic create sessions --compact --retention-time 30d
   quorate topic create audit --retention-time unlimited --retention-size 500GiB
@@ -61,10 +61,10 @@ pub(crate) struct CreateArgs {
     /// The size at which a new segment file is started [default: 256MiB]
     #[arg(long, value_name = "SIZE", value_parser = args::size)]
     segment_size: Option<ByteSize>,
-    /// How long records are retained [default: 7d; with --compact or --protected: unlimited]
+    /// How long records are retained [default: 7d; unlimited if compacted, indexed, protected or tiered]
     #[arg(long, value_name = "DURATION|unlimited", value_parser = args::duration_limit)]
     retention_time: Option<Limit<Duration>>,
-    /// How much data each replica of a partition retains [default: 10GiB; with --compact or --protected: unlimited]
+    /// How much data each replica of a partition retains [default: 10GiB; unlimited if compacted, indexed, protected or tiered]
     #[arg(long, value_name = "SIZE|unlimited", value_parser = args::size_limit)]
     retention_size: Option<Limit<ByteSize>>,
     #[command(flatten)]
@@ -77,18 +77,10 @@ pub(crate) struct CreateArgs {
 pub(crate) async fn run(context: &Context, args: CreateArgs) -> Result<(), Failure> {
     let config = args.config();
     config.validate().map_err(|error| Failure::Usage(format!("cannot create topic {}, {error}", args.topic.topic)))?;
-    let mut changes = args.option_changes()?;
+    let (has_time, has_size) = (args.retention_time.is_some(), args.retention_size.is_some());
+    let changes = args.option_changes()?.with_chosen_limits(&config, has_time, has_size);
     let mut options = TopicOptions::default();
     options.apply(&changes, &mut config.clone()).map_err(|error| Failure::Usage(error.to_string()))?;
-    // A compacted or protected topic loses a limit that equals the default, unless it is set as an option.
-    if let Some(Limit(Some(size))) = args.retention_size.filter(|_| options.is_compacted() || options.is_protected()) {
-        changes = changes.set(RETENTION_BYTES, size.as_u64());
-        options.record(RETENTION_BYTES, &config);
-    }
-    if let Some(Limit(Some(time))) = args.retention_time.filter(|_| options.is_protected()) {
-        changes = changes.set(RETENTION_MS, time.as_millis());
-        options.record(RETENTION_MS, &config);
-    }
     if config.replication_factor == 2 {
         warn(
             "a replication factor of 2 tolerates no failure: \
@@ -99,17 +91,15 @@ pub(crate) async fn run(context: &Context, args: CreateArgs) -> Result<(), Failu
     let name = args.topic.topic;
     let creating = client.create_topic_with_options(&name, config, changes.clone());
     let info = context.within("creating the topic", creating).await?;
-    let sets_limit =
-        options::sets_limit(&info.config, &changes, args.retention_time.is_some(), args.retention_size.is_some());
-    options::warn_of_unused(&name, &options, &changes, sets_limit);
-    let mut created = CreatedView::with_options(&info, &options);
-    created.warning.take_if(|_| args.retention_size.is_some());
+    let created = CreatedView::with_options(&info, &options);
     options::warn_of_size_limit(&name, created.warning.as_ref());
     if created.leaderless_partitions > 0 {
         let leaderless = count(created.leaderless_partitions as u64, "partition");
         warn(&format!("topic {name} was created, but has {leaderless} without a leader"));
     }
-    context.show(&created)
+    context.show(&created)?;
+    options::explain(context, &info, &options, &changes, (has_time, has_size));
+    Ok(())
 }
 
 impl CreateArgs {

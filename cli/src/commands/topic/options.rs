@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use quorate::topic_options::{
-    CLEANUP_POLICY, DELETE_RETENTION_MS, INDEX_KEYS, LOCAL_RETENTION_BYTES, LOCAL_RETENTION_MS, MAX_COMPACTION_LAG_MS,
-    MIN_CLEANABLE_DIRTY_RATIO, MIN_COMPACTION_LAG_MS, PROTECTED, REMOTE_STORAGE_ENABLE, RETENTION_BYTES, RETENTION_MS,
+    CLEANUP_POLICY, INDEX_KEYS, PROTECTED, REMOTE_STORAGE_ENABLE, RETENTION_BYTES, RETENTION_MS,
 };
-use quorate::{TopicConfig, TopicName, TopicOptionChanges, TopicOptions};
+use quorate::{TopicInfo, TopicName, TopicOptionChanges, TopicOptions};
 
-use crate::error::{Failure, warn};
+use crate::context::Context;
+use crate::error::{Failure, note, warn};
+use crate::output::Format;
 
 /// Parses `NAME=VALUE`.
 pub(super) fn assignment(text: &str) -> Result<(String, String), String> {
@@ -51,42 +52,18 @@ pub(super) fn policy_suffix(options: &BTreeMap<String, String>) -> String {
         + flag(REMOTE_STORAGE_ENABLE, ", tiered")
 }
 
-/// Returns true if a command has set a retention limit other than unlimited, with an option or with the flag for the time
-/// or the size. `config` is the result of the command.
-pub(super) fn sets_limit(config: &TopicConfig, changes: &TopicOptionChanges, time: bool, size: bool) -> bool {
-    let sets = |option| changes.iter().any(|(name, value)| name == option && value.is_some());
-    (time || sets(RETENTION_MS)) && config.retention_time.is_some()
-        || (size || sets(RETENTION_BYTES)) && config.retention_bytes.is_some()
-}
-
-/// Warns of settings that a command has set, and that have no effect under the topic's cleanup policy.
-pub(super) fn warn_of_unused(
-    topic: &TopicName,
+/// Warns of contradictory settings, and says what the topic deletes. `time` and `size` are true if the command had that retention flag.
+pub(super) fn explain(
+    context: &Context,
+    topic: &TopicInfo,
     options: &TopicOptions,
     changes: &TopicOptionChanges,
-    sets_limit: bool,
+    (time, size): (bool, bool),
 ) {
-    let warn_of = |setting: &str, lacking: &str| {
-        let both = options.is_compacted() || options.has_retention();
-        let policy = if both { "compact,delete" } else { lacking };
-        warn(&format!(
-            "{setting} has no effect, because the cleanup policy of topic {topic} does not include {lacking}; to apply \
-             it, run `quorate topic alter {topic} --cleanup-policy {policy}`"
-        ));
-    };
-    if sets_limit && !options.has_retention() {
-        warn_of("the retention limit", "delete");
-    }
-    let of_compaction = [DELETE_RETENTION_MS, MAX_COMPACTION_LAG_MS, MIN_CLEANABLE_DIRTY_RATIO, MIN_COMPACTION_LAG_MS];
-    for (name, value) in changes.iter() {
-        if value.is_some() && of_compaction.contains(&name) && !options.is_compacted() {
-            warn_of(name, "compact");
-        }
-        if value.is_some() && [LOCAL_RETENTION_MS, LOCAL_RETENTION_BYTES].contains(&name) && !options.is_tiered() {
-            warn(&format!(
-                "{name} has no effect, because topic {topic} is not tiered; use --local-time or --local-size"
-            ));
-        }
+    let is_given = |name: &str| changes.sets(name) || time && name == RETENTION_MS || size && name == RETENTION_BYTES;
+    options.contradictions(&topic.name, &topic.config, is_given).iter().for_each(|warning| warn(warning));
+    if context.format == Format::Table && !topic.name.has_coordinators() {
+        note(&options.describe_deletion(&topic.name, &topic.config));
     }
 }
 

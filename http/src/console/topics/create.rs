@@ -45,8 +45,14 @@ async fn create(caller: &Caller, fields: &Fields, defaults: &TopicConfig) -> Res
     let changes = options::read(fields)?;
     let (config, options) =
         options::result((defaults, TopicOptions::EMPTY), &config::read(fields, defaults)?, &changes)?;
-    // The settings show the warning.
-    let tab = if size_limit_warning(&name, &config, &options).is_some() { "/settings" } else { "" };
+    // The settings show the warnings, and the retention limits that the topic has got instead of those in the form.
+    let has_warnings = size_limit_warning(&name, &config, &options).is_some()
+        || !options.contradictions(&name, &config, |name| changes.sets(name)).is_empty();
+    let tab = if has_warnings || options.has_key_index() || options.is_tiered() || options.is_protected() {
+        "/settings"
+    } else {
+        ""
+    };
     caller.client.create_topic_with_options(&name, config, changes).await.map_err(|error| error.to_string())?;
     Ok(format!("{}{tab}", address(&name)))
 }

@@ -79,12 +79,16 @@ pub(super) fn input(fields: &Fields, options: &TopicOptions) -> Markup {
     }
 }
 
-/// Renders the warning about the default size limit, if it applies.
+/// Renders what a topic deletes, and the warnings about its settings.
 pub(super) fn warning(topic: &TopicInfo, options: &TopicOptions) -> Markup {
     html! {
         @if let Some(warning) = size_limit_warning(&topic.name, &topic.config, options) {
             p.note role="status" { "The " (text(&warning)) "." }
         }
+        @for warning in options.contradictions(&topic.name, &topic.config, |name| options.get(name).is_some()) {
+            p.note role="status" { "Warning: " (text(&warning)) "." }
+        }
+        @if !topic.name.has_coordinators() { p { "The " (text(&options.describe_deletion(&topic.name, &topic.config))) "." } }
     }
 }
 

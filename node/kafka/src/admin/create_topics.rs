@@ -85,6 +85,10 @@ async fn create(
         let command = command.map_err(invalid_config)?;
         let mut options = TopicOptions::default();
         changes.checked().and_then(|changes| options.apply(&changes, &mut config)).map_err(invalid_config)?;
+        // A tiered topic has Kafka's defaults.
+        if options.has_key_index() {
+            options.adapt_defaults(&mut config);
+        }
         Ok((command, config, options, targets))
     });
     // As in Kafka, an existing topic takes precedence over invalid settings. With valid settings the metadata leader
