@@ -15,6 +15,10 @@ use crate::{
 pub trait Topics {
     /// The metadata index this reflects.
     fn metadata_index(&self) -> u64;
+    /// Like the index, but it also increases at a recovery of the metadata, which may shorten its log.
+    fn metadata_version(&self) -> u64 {
+        self.metadata_index()
+    }
     /// The id of the topic of that name and the number of its partitions.
     fn find(&self, name: &TopicName) -> Option<(TopicId, u32)>;
     /// The names of all topics that clients may read.
@@ -123,10 +127,10 @@ impl Group {
     /// the last lookup. Topics that would exceed the group's partition limit are left out, the last by name first. An
     /// empty group keeps its topics, so that partitions added in the meantime are new to the next member.
     pub(crate) fn resolve(&mut self, topics: &impl Topics) -> Option<BTreeMap<TopicName, (TopicId, u32)>> {
-        if topics.metadata_index() < self.metadata_index || self.members.is_empty() {
+        if topics.metadata_version() < self.metadata_index || self.members.is_empty() {
             return None;
         }
-        self.metadata_index = topics.metadata_index();
+        self.metadata_index = topics.metadata_version();
         let wanted: BTreeSet<&TopicName> = self.members.values().flat_map(|member| &member.settings.topics).collect();
         let mut partitions = 0;
         let found = |name: &TopicName| {

@@ -196,6 +196,12 @@ impl CoordinatorState {
         owner.is_some_and(|owner| by.user.as_ref() != Some(owner) && self.has_member(group, member))
     }
 
+    /// Returns true if the group has members, and all belong to other users.
+    pub(crate) fn has_only_others(&self, by: &Requester, group: &Name) -> bool {
+        let owned = self.owners.by_group.get(group).into_iter().flat_map(BTreeMap::keys);
+        owned.filter(|member| self.is_anothers(by, group, member)).count() >= self.member_count(group).max(1)
+    }
+
     /// Records the owner of a member that has just joined.
     fn give(&mut self, group: &Name, member: &str, by: &Requester) {
         let Some(user) = &by.user else { return };

@@ -223,6 +223,9 @@ impl CoordinatorState {
     ) -> Result<(), KafkaRefusal> {
         if caller.generation < 0 && caller.member.is_empty() {
             // Clients before KIP-447 cannot name their member.
+            if self.has_only_others(by, group) && !by.manages {
+                return Err(KafkaRefusal::UnknownMember);
+            }
             return self.check_no_own_members(group).map_err(|_| KafkaRefusal::UnknownMember);
         }
         if self.is_anothers(by, group, &caller.member) {

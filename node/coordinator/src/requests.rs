@@ -1,6 +1,6 @@
 //! Dispatches requests of the native protocol.
 
-use quorate_protocol::{GroupRequest, GroupResponse};
+use quorate_protocol::{Committer, GroupRequest, GroupResponse};
 
 use crate::{CoordinatorState, Refusal, Topics};
 
@@ -25,6 +25,17 @@ impl CoordinatorState {
             GroupRequest::Leave { group, member } => {
                 self.remove(group, *member, topics);
                 Ok(GroupResponse::Done)
+            }
+            GroupRequest::Commit { group, committer: Committer::Outside, offsets }
+                if self.member_count(group) > 0 && offsets.iter().all(|(_, offset)| offset.is_none()) =>
+            {
+                let partitions: Vec<_> = offsets.iter().map(|(partition, _)| *partition).collect();
+                let are_unused =
+                    self.are_unused(group, &partitions, topics).is_ok_and(|unused| !unused.contains(&false));
+                match are_unused && self.delete_offsets(group, &partitions, topics).is_ok() {
+                    true => Ok(GroupResponse::Committed(Vec::new())),
+                    false => Err(Refusal::NotEmpty { group: group.clone(), members: self.member_count(group) }),
+                }
             }
             GroupRequest::Commit { group, committer, offsets } => {
                 self.commit(group, *committer, offsets, now_ms).map(GroupResponse::Committed)

@@ -21,19 +21,24 @@ use crate::{CoordinatorState, Refusal, Row, Topics};
 #[derive(Clone, Debug, Default)]
 struct Known {
     index: u64,
+    recoveries: u64,
     topics: BTreeMap<TopicName, (TopicId, u32)>,
 }
 
 impl Known {
     fn with(index: u64, topics: &[(&str, u64, u32)]) -> Self {
         let named = |(name, id, count): &(&str, u64, u32)| (TopicName::parse(name).unwrap(), (TopicId(*id), *count));
-        Self { index, topics: topics.iter().map(named).collect() }
+        Self { index, recoveries: 0, topics: topics.iter().map(named).collect() }
     }
 }
 
 impl Topics for Known {
     fn metadata_index(&self) -> u64 {
         self.index
+    }
+
+    fn metadata_version(&self) -> u64 {
+        self.recoveries << 32 | self.index
     }
 
     fn find(&self, name: &TopicName) -> Option<(TopicId, u32)> {

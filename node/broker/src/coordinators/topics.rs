@@ -26,6 +26,12 @@ impl Topics for KnownTopics {
         self.index
     }
 
+    fn metadata_version(&self) -> u64 {
+        // Groups store the version, and a build below this level would wait for an index that high.
+        let recoveries = self.state.allows_healing().map_or(0, |()| self.state.metadata_recoveries().count() as u64);
+        recoveries << 48 | self.index
+    }
+
     fn find(&self, name: &TopicName) -> Option<(TopicId, u32)> {
         let topic = self.state.topic_named(name).filter(|topic| topic.name.is_for_readers())?;
         Some((topic.id, u32::try_from(topic.partitions.len()).unwrap_or(u32::MAX)))

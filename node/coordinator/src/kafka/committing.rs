@@ -133,29 +133,40 @@ impl CoordinatorState {
         ))
     }
 
-    /// Removes committed offsets, except those of topics that members read, and those with a pending offset.
-    pub(super) fn delete_offsets(
+    /// Returns true for each partition that has no pending offset, and whose topic no member reads.
+    pub(crate) fn are_unused(
+        &self,
+        name: &Name,
+        partitions: &[PartitionId],
+        topics: &impl Topics,
+    ) -> Result<Vec<bool>, KafkaRefusal> {
+        let (read, pending) = (self.topics_read(name)?, self.pending.partitions(name));
+        let read: BTreeSet<_> = read.iter().filter_map(|name| topics.find(name)).map(|(id, _)| id).collect();
+        Ok(partitions
+            .iter()
+            .map(|partition| !read.contains(&partition.topic) && !pending.contains(partition))
+            .collect())
+    }
+
+    /// Removes the committed offsets of the partitions that [are unused](Self::are_unused).
+    pub(crate) fn delete_offsets(
         &mut self,
         name: &Name,
         partitions: &[PartitionId],
         topics: &impl Topics,
     ) -> Result<KafkaAnswer, KafkaRefusal> {
-        let (read, pending) = (self.topics_read(name)?, self.pending.partitions(name));
-        let read: BTreeSet<_> = read.iter().filter_map(|name| topics.find(name)).map(|(id, _)| id).collect();
+        let unused = self.are_unused(name, partitions, topics)?;
         let Some(entry) = self.groups.get_mut(name) else { return Err(KafkaRefusal::UnknownGroup) };
-        let mut deleted = Vec::with_capacity(partitions.len());
-        for partition in partitions {
-            let is_free = !read.contains(&partition.topic) && !pending.contains(partition);
-            if is_free && entry.committed.remove(partition).is_some() {
+        for (partition, is_unused) in partitions.iter().zip(&unused) {
+            if *is_unused && entry.committed.remove(partition).is_some() {
                 entry.notes.remove(partition);
                 self.offsets.entry(name.clone()).or_default().insert(*partition, None);
                 if let Some(changes) = self.notes.get_mut(name) {
                     changes.remove(partition);
                 }
             }
-            deleted.push(is_free);
         }
-        Ok(KafkaAnswer::OffsetsDeleted(deleted))
+        Ok(KafkaAnswer::OffsetsDeleted(unused))
     }
 
     /// The topics that the members of a group read.

@@ -113,3 +113,12 @@ fn a_recovery_that_was_dated_by_a_clock_ahead_is_applied_once() {
     next.refresh(&topics);
     assert_eq!(committed(&next), [(0, 12)]);
 }
+
+#[test]
+fn a_shorter_metadata_log_counts_only_after_a_recovery() {
+    let mut state = CoordinatorState::default();
+    super::join_as(&mut state, 1, super::settings(&["orders"]), &Known::with(100, &[("orders", 1, 1)]));
+    let shorter = Known::with(50, &[("orders", 1, 2)]);
+    assert_eq!(state.refresh(&shorter), []);
+    assert_eq!(state.refresh(&Known { recoveries: 1, ..shorter }), [group()]);
+}

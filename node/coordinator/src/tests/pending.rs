@@ -10,7 +10,7 @@ use crate::{
 const FIRST: PartitionId = PartitionId { topic: TopicId(1), index: 0 };
 const PRODUCER: i64 = 7;
 
-fn pending(member: OffsetsOf, number: u64, offset: u64) -> PendingCommit {
+pub(super) fn pending(member: OffsetsOf, number: u64, offset: u64) -> PendingCommit {
     PendingCommit {
         group: group(),
         by: Requester::default(),
@@ -22,7 +22,7 @@ fn pending(member: OffsetsOf, number: u64, offset: u64) -> PendingCommit {
     }
 }
 
-fn no_member() -> OffsetsOf {
+pub(super) fn no_member() -> OffsetsOf {
     OffsetsOf::Kafka(Caller { member: String::new(), instance: None, generation: -1 })
 }
 

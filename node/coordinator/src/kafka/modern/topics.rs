@@ -59,11 +59,11 @@ impl ModernGroup {
     /// Looks up the subscribed topics, and returns true if they have changed. Ignores metadata older than the last
     /// lookup.
     pub(super) fn resolve(&mut self, topics: &impl Topics, patterns: &mut Patterns) -> bool {
-        if topics.metadata_index() < self.metadata_index {
+        if topics.metadata_version() < self.metadata_index {
             return false;
         }
         let known = ResolvedTopics::find(self.members.values().map(|member| &member.wish), topics, patterns);
-        self.metadata_index = topics.metadata_index();
+        self.metadata_index = topics.metadata_version();
         let changed = self.topics.as_ref() != Some(&known);
         self.topics = Some(known);
         changed

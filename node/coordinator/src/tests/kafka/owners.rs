@@ -1,7 +1,13 @@
 //! Tests that users cannot act for other users' Kafka members.
 
 use super::*;
-use crate::{ModernHeartbeat, Requester, tests::owners::user};
+use crate::{
+    ModernHeartbeat, PendingCommit, Requester,
+    tests::{
+        owners::user,
+        pending::{no_member, pending},
+    },
+};
 
 impl Coordinator {
     fn call_as(&mut self, by: &Requester, request: KafkaRequest) -> Option<Answer> {
@@ -37,6 +43,12 @@ fn a_classic_member_belongs_to_the_user_who_joined_it_also_after_the_coordinator
         named(&told.member),
     ] {
         assert_eq!(coordinator.call_as(&bob, request), Some(Err(KafkaRefusal::UnknownMember)));
+    }
+    for (by, is_allowed) in
+        [(bob.clone(), false), (Requester { manages: true, ..bob.clone() }, true), (anna.clone(), true)]
+    {
+        let unnamed = PendingCommit { by, offsets: Vec::new(), ..pending(no_member(), 1, 0) };
+        assert_eq!(coordinator.state.commit_in_transaction(unnamed, 0, coordinator.now).is_ok(), is_allowed);
     }
     let taking = KafkaJoin { new_member: "bob-1".to_owned(), ..join() };
     assert_eq!(coordinator.call_as(&bob, KafkaRequest::Join(taking)), Some(Err(KafkaRefusal::FencedInstance)));
