@@ -23,7 +23,7 @@ use super::{
 };
 use crate::problem::Problem;
 
-/// The interval of keep-alive comments. Proxies close connections that are idle for a minute.
+/// The interval of heartbeats. Proxies close connections that are idle for a minute.
 const BEAT: Duration = Duration::from_secs(15);
 /// The maximum time that a client may take for one piece.
 pub(super) const STALLED_MAX: Duration = Duration::from_secs(10);
@@ -119,8 +119,9 @@ async fn write(mut subscriber: Subscriber, form: Form, mut left: usize, client: 
                     () = client.closed() => return,
                     () = &mut stopping => return,
                     step = &mut next => break step,
-                    () = sleep(BEAT), if form == Form::Events => {
-                        if !send(&client, Bytes::from_static(b":\n\n")).await {
+                    () = sleep(BEAT) => {
+                        // JSON allows a space before the next object. An empty line would fail in many clients.
+                        if !send(&client, Bytes::from(if form == Form::Events { ":\n\n" } else { " " })).await {
                             return;
                         }
                     }

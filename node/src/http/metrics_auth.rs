@@ -5,7 +5,8 @@
 //! `NAME:SECRET`). A client certificate that the cluster recognizes is also sufficient.
 //!
 //! A web page in a local browser does not count as a local process. It can point its own host name at this node's
-//! address (DNS rebinding), and then only the `Host` header reveals it.
+//! address (DNS rebinding), and then only the `Host` header reveals it. Such a page is rejected even if
+//! `anonymous` has the permission. Monitoring systems may then use any host name.
 
 use std::sync::Arc;
 
@@ -13,10 +14,10 @@ use http_body_util::Full;
 use hyper::{
     Response, StatusCode,
     body::Bytes,
-    header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue},
+    header::{ACCEPT_LANGUAGE, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue},
     http::request::Parts,
 };
-use quorate_cluster_config::ClusterRight;
+use quorate_cluster_config::{ClusterRight, Grant};
 use quorate_metadata::Identity;
 use quorate_node_broker::{
     Broker,
@@ -64,11 +65,16 @@ pub(super) async fn respond(broker: Arc<Broker>, caller: &Caller, request: &Part
     response
 }
 
-/// Checks the preconditions of [`check`]: the node has loaded its users, and a local client is not a third-party web
+/// Checks the preconditions of [`check`]: the node has loaded its users, and the client is not a third-party web
 /// page.
 async fn admit(broker: &Broker, caller: &Caller, request: &Parts) -> Result<(), (StatusCode, String)> {
     let member = caller.member(&broker.cluster);
-    if !caller.is_local() {
+    // A page can change this header of its browser, but cannot remove it.
+    let is_anonymous_browser = request.headers.contains_key(ACCEPT_LANGUAGE)
+        && member.is_some_and(|member| {
+            Access::default().holds(&member.metadata.state(), &Grant::Cluster(ClusterRight::Monitor))
+        });
+    if !caller.is_local() && !is_anonymous_browser {
         // Until then, the local metadata may not show yet that the cluster requires authentication.
         let why = "the node is starting and cannot authorize access to the metrics yet; try again";
         return member.map(|_| ()).ok_or_else(|| (StatusCode::SERVICE_UNAVAILABLE, why.to_owned()));
@@ -78,7 +84,7 @@ async fn admit(broker: &Broker, caller: &Caller, request: &Parts) -> Result<(), 
     let names = names(broker.cluster.config());
     let Err(unknown) = quorate_http::check_host(&names, host.to_str().unwrap_or_default()) else { return Ok(()) };
     // A page can send arbitrary credentials, so they must be verified.
-    let has_permission = match member {
+    let has_permission = match member.filter(|_| !is_anonymous_browser) {
         Some(member) => check_permission(broker, member, caller, request.headers.get(AUTHORIZATION)).await.is_ok(),
         None => false,
     };

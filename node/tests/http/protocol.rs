@@ -65,3 +65,27 @@ async fn the_metrics_have_the_format_that_the_scraper_prefers() {
         assert!(response.contains("\nquorate_fetched_bytes_total"), "{accept}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_browser_needs_a_known_host_name_for_open_metrics() {
+    let nodes = Nodes::start(1).await;
+    let browser = "Accept-Language: en\r\n";
+    for (host, headers, expected) in
+        [("localhost", browser, 200), ("other.example", "", 200), ("other.example", browser, 403)]
+    {
+        let mut exchange = Exchange::begin(&nodes.http[0], "GET /v1/topics", "", "").await;
+        exchange
+            .send(format!("GET /metrics HTTP/1.1\r\nHost: {host}\r\n{headers}Connection: close\r\n\r\n").as_bytes())
+            .await;
+        assert_eq!(status(exchange.end().await.rsplit("HTTP/1.1").next().unwrap()), expected, "{host} {headers}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_stream_of_lines_has_a_heartbeat() {
+    let nodes = Nodes::start(1).await;
+    assert_eq!(status(&ask(&nodes.http[0], "PUT /v1/topics/orders", "", "").await), 201);
+    assert!(
+        Exchange::begin(&nodes.http[0], "GET /v1/topics/orders/records?follow", "", "").await.until("1\r\n \r\n").await
+    );
+}
