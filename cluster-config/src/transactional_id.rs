@@ -23,6 +23,11 @@ pub struct TransactionalIdError {
 }
 
 impl TransactionalId {
+    /// The prefix of the ids that the CLI generates. Permissions name it, so it must not change.
+    pub const CLI_PREFIX: &str = "quorate-cli-";
+    /// The same for the HTTP API.
+    pub const HTTP_PREFIX: &str = "quorate-http-";
+
     /// Parses an id. Whitespace is not trimmed.
     ///
     /// # Errors

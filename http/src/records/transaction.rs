@@ -33,8 +33,6 @@ use crate::{
     query::{self, Query},
 };
 
-/// The prefix of generated transactional ids. Permissions name it, so it must not change.
-const ID_PREFIX: &str = "quorate-http-";
 /// The maximum number of ids that are kept for reuse.
 const SPARE_IDS_MAX: usize = 256;
 /// The time for which the transaction of a node that has failed holds readers back.
@@ -56,7 +54,7 @@ impl SpareIds {
         }
         let random =
             generate(&SystemRandom::new()).map_err(|_| Problem::internal("no random numbers are available"))?;
-        Ok(format!("{ID_PREFIX}{:016x}", u64::from_le_bytes(random.expose())))
+        Ok(format!("{}{:016x}", quorate::TransactionalId::HTTP_PREFIX, u64::from_le_bytes(random.expose())))
     }
 
     fn release(&self, id: &str) {

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use quorate_cluster_config::limits;
 use quorate_metadata::{MetadataCommand, MetadataReply};
-use quorate_node_cluster::{ExecuteError, Member, metadata::audited_command::with_audit_record};
+use quorate_node_cluster::{
+    ExecuteError, Member,
+    metadata::audited_command::{described, with_audit_record},
+};
 use quorate_protocol::ApiError;
 use tokio::time::Instant;
 
@@ -17,8 +20,18 @@ pub(crate) async fn execute(
     command: MetadataCommand,
     deadline: Instant,
 ) -> Result<(MetadataReply, u64), ApiError> {
-    let command = with_audit_record(member, access.audit_identity(), command);
-    into_response(member, member.execute(&command, deadline).await).await
+    let audited = with_audit_record(member, access.audit_identity(), command.clone());
+    into_response(member, member.execute(&audited, deadline).await)
+        .await
+        .map_err(|error| audit_failure(member, access, &command, error))
+}
+
+/// Records that a command has failed, and returns the error. The metadata has the records of only those that succeed.
+pub(crate) fn audit_failure(member: &Member, access: &Access, command: &MetadataCommand, error: ApiError) -> ApiError {
+    match described(&member.metadata.state(), command) {
+        Some((action, resource, _)) => access.audit_failure(action, resource, error),
+        None => error,
+    }
 }
 
 /// Converts the result of a command into the response to the client.

@@ -138,10 +138,8 @@ impl Server {
         append: ProduceRequest,
         id: Option<TransactionalId>,
     ) -> Result<append::Checked, append::AppendRejection> {
-        let member = self.session.member()?;
-        let (budget, validation) = (self.session.append_budget(), self.session.validation_budget());
-        let transaction = id.map(|id| (self.session.broker.transactions.clone(), Writer { id, adds: true }));
-        append::check(member, &budget, validation, append, append::Author::Sdk(self.version), transaction, None)
+        let writer = id.map(|id| Writer { id, adds: true });
+        append::check(self.session.member()?, &self.session, append, append::Author::Sdk(self.version), writer, None)
     }
 }
 

@@ -90,6 +90,7 @@ async fn no_change_is_without_its_record_although_the_metadata_leader_dies() {
 async fn the_audit_tells_who_did_what_to_those_who_may_read_it() {
     let started = Instant::now();
     let closed = Closed::start(3).await;
+    Audit::open(&closed.admin).await;
     let bob = closed.client("bob", &["manage shop/*", "manage group:shop-*"]).await;
     let orders = TopicName::parse("shop/orders").unwrap();
     let topic = bob.create_topic(&orders, TopicConfig::default()).await.unwrap().id;
@@ -98,6 +99,11 @@ async fn the_audit_tells_who_did_what_to_those_who_may_read_it() {
     bob.trim(&orders, 0, 1).await.unwrap();
     bob.reset_group(&name("shop-1"), &[(PartitionId { topic, index: 0 }, Some(1))]).await.unwrap();
     bob.users().await.unwrap_err();
+    bob.create_topic(&orders, TopicConfig::default()).await.unwrap_err();
+    bob.trim(&orders, 0, 99).await.unwrap_err();
+    closed.admin.append(&TopicName::audit()).records([Record::new("forged", 0)]).await.unwrap_err();
+    let denied = bob.transactional("quorate-cli-1").build().await.unwrap_err().to_string();
+    assert!(denied.contains("`quorate grant bob write 'transaction:quorate-cli-*'`"), "{denied}");
     bob.topic(&TopicName::parse("bank/loans").unwrap()).await.unwrap_err();
     // Password guessing cannot fill the disk.
     let wrong = Secret::parse("wrong").unwrap();
@@ -127,12 +133,17 @@ async fn the_audit_tells_who_did_what_to_those_who_may_read_it() {
             ["bob", "topic.trim", "topic:shop/orders", "done"],
             ["bob", "group.reset", "group:shop-1", "done"],
             ["bob", "admin", "cluster", "refused"],
+            ["bob", "topic.create", "topic:shop/orders", "refused"],
+            ["bob", "topic.trim", "topic:shop/orders", "refused"],
+            ["outsider", "read", "topic:_quorate/audit", "refused"],
+            ["anna", "write", "topic:_quorate/audit", "refused"],
             ["", "login", "user:bob", "refused"],
             ["", "login", "user:anna", "refused"],
             ["", "login", "cluster", "refused"],
             ["auditor", "read", "topic:_quorate/audit", "done"],
         ])
         .await;
+    assert_eq!(audit.find(["anna", "write", "topic:_quorate/audit", "done"]).count(), 0);
     let reset = audit.find(["bob", "group.reset", "group:shop-1", "done"]).next().unwrap();
     let fields = ["detail", "credential", "address"].map(|field| text(reset, field));
     assert_eq!(fields, ["shop/orders[0]=1", "password", "127.0.0.1"]);

@@ -6,7 +6,7 @@ use quorate_cluster_config::{
 use quorate_coordinator::KafkaRequest;
 use quorate_metadata::{AuditOutcome, MetadataState};
 use quorate_node_cluster::peers::shortened;
-use quorate_protocol::{ApiError, Committer, ErrorCode, GroupRequest};
+use quorate_protocol::{ApiError, Committer, GroupRequest};
 
 use super::permissions::Access;
 use crate::audit::Event;
@@ -15,12 +15,16 @@ use crate::audit::Event;
 const DETAIL_BYTES_MAX: usize = 500;
 const PARTITIONS_NAMED_MAX: usize = 100;
 
-/// Returns the audit outcome of a change, or `None` if it certainly had no effect.
+/// Returns the audit outcome of a change, or `None` if it had no effect and the client is expected to retry.
 pub(crate) fn outcome<T>(result: &Result<T, ApiError>) -> Option<AuditOutcome> {
-    match result {
-        Ok(_) => Some(AuditOutcome::Done),
-        Err(error) if matches!(error.code, ErrorCode::Timeout | ErrorCode::Unavailable) => Some(AuditOutcome::Unknown),
-        Err(_) => None,
+    result.as_ref().map_or_else(outcome_of_error, |_| Some(AuditOutcome::Done))
+}
+
+/// Returns the [`outcome`] of a change that has failed.
+pub(crate) fn outcome_of_error(error: &ApiError) -> Option<AuditOutcome> {
+    match error.has_no_side_effects() {
+        true => (!error.is_retryable()).then_some(AuditOutcome::Refused),
+        false => Some(AuditOutcome::Unknown),
     }
 }
 
@@ -35,7 +39,7 @@ impl<F: FnOnce(AuditOutcome)> PendingAudit<F> {
         Self(Some(record))
     }
 
-    /// Records the outcome; `None` if the change certainly had no effect.
+    /// Records the outcome; with `None`, nothing is recorded.
     pub fn finish(mut self, outcome: Option<AuditOutcome>) {
         if let Some((record, outcome)) = self.0.take().zip(outcome) {
             record(outcome);
@@ -56,6 +60,30 @@ impl Access {
     pub(crate) fn event(&self, action: &'static str, resource: String, outcome: AuditOutcome) -> Event {
         let (by, address) = self.audit_identity();
         Event { by, address, action, resource, detail: String::new(), outcome }
+    }
+
+    /// Records a failed administrative request with its reason, and returns the error.
+    pub(crate) fn audit_failure(&self, action: &'static str, resource: String, error: ApiError) -> ApiError {
+        if let Some(outcome) = outcome_of_error(&error).filter(|_| self.audit().is_on()) {
+            let event =
+                Event { detail: shortened(&error.message, DETAIL_BYTES_MAX), ..self.event(action, resource, outcome) };
+            // The cluster's own commands are retried until they succeed.
+            if event.by.is_some() {
+                self.audit().count(event);
+            }
+        }
+        error
+    }
+
+    /// Records the outcome of an append.
+    pub(crate) fn audit_write(&self, state: &MetadataState, topic: TopicId, outcome: AuditOutcome) {
+        match state.topic(topic) {
+            Some(topic) if outcome == AuditOutcome::Done => self.audit_use(topic, TopicRight::Write),
+            Some(topic) if self.identity().user().is_some() => {
+                self.audit().count(self.event("write", format!("topic:{}", topic.name), outcome))
+            }
+            _ => {}
+        }
     }
 
     /// Records that the records before an offset were deleted.

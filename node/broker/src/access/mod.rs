@@ -14,8 +14,8 @@ mod permissions;
 mod requirement;
 mod revocation;
 
-pub(crate) use audit_events::outcome;
 pub use audit_events::{GroupChange, PendingAudit};
+pub(crate) use audit_events::{outcome, outcome_of_error};
 pub use permissions::{Access, on_group as group_permission, on_topic as topic_permission};
 pub use requirement::Requirement;
 pub use revocation::{KAFKA_LEAVE_MAX, leave, until_key_is_known, until_revoked};

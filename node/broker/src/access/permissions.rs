@@ -45,7 +45,7 @@ struct Cache {
     /// Cached by id: topic ids are never reused, and topics are never renamed.
     topics: HashMap<TopicId, TopicAccess>,
     /// The topics that the client has read or written in the current audit period.
-    used: HashSet<(TopicId, TopicAccess)>,
+    used: HashSet<(TopicId, TopicRight)>,
     use_period: u64,
 }
 
@@ -86,7 +86,7 @@ impl Cache {
 
 impl Cache {
     /// Returns true if this is the user's first access of this kind to the topic in this period.
-    fn is_first_use(&mut self, topic: TopicId, access: TopicAccess, period: u64) -> bool {
+    fn is_first_use(&mut self, topic: TopicId, access: TopicRight, period: u64) -> bool {
         if self.use_period != period {
             self.use_period = period;
             self.used.clear();
@@ -120,14 +120,16 @@ impl Access {
         self.from.filter(|_| self.identity() == Identity::Anonymous)
     }
 
+    /// Records that a request which needs `access` was allowed, if it is a read. Writes are recorded with their outcome.
+    pub fn audit_read(&self, topic: &TopicRow, access: TopicAccess) {
+        if access == TopicAccess::Read {
+            self.audit_use(topic, TopicRight::Read);
+        }
+    }
+
     /// Records that a user reads or writes a topic, at most once per audit period.
-    pub fn audit_use(&self, topic: &TopicRow, access: TopicAccess) {
-        let right = match access {
-            TopicAccess::Read => TopicRight::Read,
-            TopicAccess::Write => TopicRight::Write,
-            TopicAccess::Hidden | TopicAccess::See | TopicAccess::Manage => return,
-        };
-        if !self.audit.is_on() || !self.cache.lock().is_first_use(topic.id, access, self.audit.use_period()) {
+    pub(super) fn audit_use(&self, topic: &TopicRow, right: TopicRight) {
+        if !self.audit.is_on() || !self.cache.lock().is_first_use(topic.id, right, self.audit.use_period()) {
             return;
         }
         self.audit.count_use(self.event(action_of(right), format!("topic:{}", topic.name), AuditOutcome::Done));
@@ -209,7 +211,11 @@ impl Access {
         if error.code != ErrorCode::UnknownTopic || self.on_name(state, name) >= TopicAccess::See {
             return error;
         }
-        denial::hidden_topic(state, &self.identity(), name, &on_topic(name, TopicAccess::See))
+        let wanted = on_topic(name, TopicAccess::See);
+        if state.topic_named(name).is_some() {
+            self.audit_denial(&wanted);
+        }
+        denial::hidden_topic(state, &self.identity(), name, &wanted)
     }
 
     /// Returns true if the client has a permission.
@@ -245,7 +251,7 @@ impl Access {
         if let Some((topic, has, needed)) = topic
             && has >= needed
         {
-            self.audit_use(topic, needed);
+            self.audit_read(topic, needed);
             return Ok(());
         }
         if self.is_admin(state) {
@@ -279,7 +285,7 @@ impl Access {
             Requirement::Group(group, access) if rights.on_group(group) >= access => return Ok(()),
             Requirement::Group(group, access) => on_group(group, access),
             Requirement::Transaction(id) if rights.hold(&on_transaction(id)) => return Ok(()),
-            Requirement::Transaction(id) => on_transaction(id),
+            Requirement::Transaction(id) => on_generated(id).unwrap_or_else(|| on_transaction(id)),
         };
         self.audit_denial(&wanted);
         Err(denial::missing(state, &identity, &wanted))
@@ -303,6 +309,14 @@ pub fn on_group(group: &Name, access: GroupAccess) -> Grant {
         GroupAccess::Manage => GroupRight::Manage,
     };
     Grant::Groups(right, NamePattern::Exactly(group.clone()))
+}
+
+/// Returns the permission for all ids like a generated one. The next attempt will have another id.
+fn on_generated(id: &TransactionalId) -> Option<Grant> {
+    let prefix = [TransactionalId::CLI_PREFIX, TransactionalId::HTTP_PREFIX]
+        .into_iter()
+        .find(|prefix| id.as_str().starts_with(prefix))?;
+    Grant::parse(&format!("write transaction:{prefix}*")).ok()
 }
 
 /// Returns the permission to write transactions under an id.

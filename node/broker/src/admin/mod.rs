@@ -35,7 +35,11 @@ pub async fn delete_topic(
     deadline: Instant,
 ) -> Result<u64, ApiError> {
     if request.name.is_system() {
-        return Err(errors::system_topic(&request.name));
+        return Err(access.audit_failure(
+            "topic.delete",
+            format!("topic:{}", request.name),
+            errors::system_topic(&request.name),
+        ));
     }
     let command = MetadataCommand::DeleteTopic { topic: request.id, name: request.name };
     Ok(execute(member, access, command, deadline).await?.1)
@@ -149,6 +153,7 @@ pub async fn remove_node(
     let RemoveNodeRequest { node, departure } = request;
     let up = node == member.identity.node || member.peer_statuses.is_up(node);
     let known = member.metadata.state().node(node).is_some();
+    let failed = |error| access.audit_failure("node.remove", format!("node:{node}"), error);
     let leaving = match departure {
         Some(Departure::Serving) if known && !up => {
             let message = format!(
@@ -156,13 +161,13 @@ pub async fn remove_node(
                  lost, remove it as dead (--dead): its replicas are then rebuilt from the others, and records that exist \
                  only on it are lost"
             );
-            return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+            return Err(failed(ApiError::new(ErrorCode::InvalidRequest, message)));
         }
         Some(Departure::Dead) if known && up => {
             let message = format!(
                 "node {node} is responding, so it is not dead; remove it without --dead, or stop it permanently first"
             );
-            return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+            return Err(failed(ApiError::new(ErrorCode::InvalidRequest, message)));
         }
         Some(Departure::Serving) => Some(Leaving::Serving),
         Some(Departure::Dead) => Some(Leaving::Dead),
@@ -170,7 +175,7 @@ pub async fn remove_node(
     };
     let command = with_audit_record(member, access.audit_identity(), MetadataCommand::SetLeaving { node, leaving });
     let left = set_leaving(member, &command, deadline).await;
-    let index = into_response(member, left).await?.1;
+    let index = into_response(member, left).await.map_err(failed)?.1;
     if leaving.is_none() {
         let state = member.metadata.state();
         let leaves_node =

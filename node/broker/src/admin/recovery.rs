@@ -55,6 +55,8 @@ pub async fn recover(
     if let Some(row) = state.recoveries().find(is_decided) {
         return Ok(row.index);
     }
-    let command = recovery::recover(member, partition, survivor, log_end_offset).await?;
+    let name = state.topic(topic).map_or_else(|| topic.to_string(), |row| row.name.to_string());
+    let command = recovery::recover(member, partition, survivor, log_end_offset).await;
+    let command = command.map_err(|error| access.audit_failure("topic.recover", format!("topic:{name}"), error))?;
     Ok(execute(member, access, command, deadline).await?.1)
 }

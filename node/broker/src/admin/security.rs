@@ -21,6 +21,7 @@ use super::execute;
 use crate::{
     access::Access,
     caller::{Caller, Channel},
+    commands::audit_failure,
     quotas,
     session::ClientSession,
 };
@@ -88,8 +89,9 @@ pub async fn handle(
         SecurityRequest::OpenPeers => return set_peers(member, access, PeerSecurity::Open, deadline).await,
     };
     until_supported(member, deadline, |state| state.check_users_understood(&change)).await?;
-    check_channel(caller, &change)?;
+    let checked = check_channel(caller, &change);
     let command = MetadataCommand::ChangeUsers(ChangeUsers { by: caller.who.clone(), change });
+    checked.map_err(|error| audit_failure(member, access, &command, error))?;
     let (_, metadata_index) = execute(member, access, command, deadline).await?;
     Ok(SecurityResponse::Changed { metadata_index })
 }

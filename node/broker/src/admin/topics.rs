@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use quorate_cluster_config::{ClusterRight, NodeId, TopicOptionChanges, limits, topic_options::PROTECTED};
+use quorate_cluster_config::{
+    ClusterRight, NodeId, TopicOptionChanges, limits,
+    topic_options::{PROTECTED, RETENTION_MS},
+};
 use quorate_metadata::{MetadataCommand, MetadataReply, MetadataState, TopicAlteration};
 use quorate_node_cluster::Member;
 use quorate_protocol::{
@@ -44,12 +47,19 @@ pub async fn create_topic(
     WithOptions { topic, options }: WithOptions<CreateTopicRequest>,
     deadline: Instant,
 ) -> Result<TopicInfo, ApiError> {
+    let resource = format!("topic:{}", topic.name);
+    let failed = |error| access.audit_failure("topic.create", resource, error);
     if topic.name.is_system() {
-        return Err(errors::system_topic(&topic.name));
+        return Err(failed(errors::system_topic(&topic.name)));
     }
     wait_for_options(member, &options).await;
     let live = member.nodes_for_new_partitions().await;
-    let command = member.metadata.state().topic_creation(topic.name, topic.config, &options, live).map_err(invalid)?;
+    let command = member
+        .metadata
+        .state()
+        .topic_creation(topic.name, topic.config, &options, live)
+        .map_err(invalid)
+        .map_err(failed)?;
     let (reply, min_metadata_index) = execute(member, access, command, deadline).await?;
     let MetadataReply::TopicCreated { topic } = reply else {
         return Err(ApiError::new(ErrorCode::Unavailable, format!("unexpected reply {reply:?}")));
@@ -67,7 +77,9 @@ pub async fn alter_topic(
     request: WithOptions<AlterTopicRequest>,
     deadline: Instant,
 ) -> Result<u64, ApiError> {
-    let command = topic_alteration(member, access, request, member.nodes_for_new_partitions().await).await?;
+    let resource = format!("topic:{}", request.topic.name);
+    let command = topic_alteration(member, access, request, member.nodes_for_new_partitions().await).await;
+    let command = command.map_err(|error| access.audit_failure("topic.alter", resource, error))?;
     Ok(execute(member, access, command, deadline).await?.1)
 }
 
@@ -91,6 +103,12 @@ pub async fn topic_alteration(
         }
         // This node may not know yet that the topic is protected.
         options = options.without(PROTECTED);
+    }
+    // Tools that replace all configs must not give an event store the default retention time.
+    let keeps_all = state.topic_options(id).has_key_index()
+        && state.topic(id).is_some_and(|row| row.config.retention_time.is_none());
+    if keeps_all && options.resets_others() && !options.names(RETENTION_MS) {
+        alteration.retention_time.get_or_insert(None);
     }
     if name.is_system() {
         // Options can only stand for the retention here, and are subject to the same rules.

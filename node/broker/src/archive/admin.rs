@@ -70,7 +70,8 @@ impl ArchiveService {
                 let created = timeout_at(deadline, self.create(member))
                     .await
                     .unwrap_or_else(|_| Err("the archive did not respond in time".to_owned()));
-                let (schedule, is_empty) = (Some(ArchiveSchedule { interval, keep }), created.map_err(invalid)?);
+                let failed = |why| access.audit_failure("archive.enable", "cluster".to_owned(), invalid(why));
+                let (schedule, is_empty) = (Some(ArchiveSchedule { interval, keep }), created.map_err(failed)?);
                 if let Some(until_ms) = grace_period(member, keep).await.map_err(invalid)? {
                     execute(member, access, MetadataCommand::Backup(BackupChange::PauseExpiry(until_ms)), deadline)
                         .await?;

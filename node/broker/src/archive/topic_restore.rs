@@ -154,18 +154,26 @@ impl ArchiveService {
         if let Some(name) = [name, new_name].into_iter().find(|name| name.is_system()) {
             return Err(errors::system_topic(name));
         }
+        let failed = |error| {
+            if request.is_dry_run {
+                error
+            } else {
+                access.audit_failure("topic.restore", format!("topic:{new_name}"), error)
+            }
+        };
         let prepared = timeout_at(deadline, prepare(member, &request, |error| self.report(member, error))).await;
-        let prepared = prepared
-            .map_err(|_| invalid("the archive was not read in time, and nothing was changed; raise the timeout"))?;
-        let (mut plan, Choice { archive, point, .. }, topic, timeline) = prepared.map_err(invalid)?;
+        let prepared = prepared.unwrap_or_else(|_| {
+            Err("the archive was not read in time, and nothing was changed; raise the timeout".to_owned())
+        });
+        let (mut plan, Choice { archive, point, .. }, topic, timeline) = prepared.map_err(invalid).map_err(failed)?;
         if state.topic_named(new_name).is_some() {
-            return Err(errors::of_refusal(&MetadataRefusal::TopicExists(new_name.clone())));
+            return Err(failed(errors::of_refusal(&MetadataRefusal::TopicExists(new_name.clone()))));
         }
         let with_groups = request.with_groups && !plan.offsets.is_empty();
         if with_groups && state.topic_named(&TopicName::consumer_groups()).is_some() {
             let checked = self.commit(member, None, &mut plan.offsets.clone()).await;
             checked.map_err(|error| {
-                ApiError::new(error.code, format!("nothing was restored, because {}", error.message))
+                failed(ApiError::new(error.code, format!("nothing was restored, because {}", error.message)))
             })?;
         }
         if request.is_dry_run {

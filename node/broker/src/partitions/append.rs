@@ -1,5 +1,6 @@
 //! The append path: validation, submission to the partition's Raft group, and the wait for a majority.
 
+mod audit;
 mod condition;
 
 use std::{pin::pin, sync::Arc, time::Duration};
@@ -19,13 +20,16 @@ use quorate_record::{
 };
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+use self::audit::WriteAudit;
 pub use super::validation::AppendRejection;
 use super::validation::{Keys, Records, TopicRules};
 use crate::{
+    access,
     counters::COUNTERS,
     errors,
     limits::MemoryTimeout,
     locate::find_to_change,
+    session::ClientSession,
     transaction_service::{TransactionService, Writer},
 };
 
@@ -68,6 +72,7 @@ pub struct Checked {
     /// If set, the only term in which the batch may be appended.
     term: Option<u64>,
     transaction: Option<Box<Transaction>>,
+    audit: WriteAudit,
 }
 
 /// The transaction of a batch, and the way to its coordinator.
@@ -83,6 +88,7 @@ pub struct Admitted {
     background: Arc<BackgroundBudget>,
     /// Present if the topic has log-append times.
     append_time: Option<AppendTime>,
+    audit: WriteAudit,
 }
 
 /// The log-append time of a batch, and the means to look up that of an earlier attempt.
@@ -132,15 +138,27 @@ pub fn leads(member: &Member, partition: PartitionId) -> bool {
     find_leader(member, partition).is_ok()
 }
 
-/// Validates a batch as a whole and reserves its memory, from `claimed` if given and otherwise from `budget`.
+/// Validates a batch as a whole and reserves its memory, from `claimed` if given and otherwise from the client's budget.
 /// All checks that need no waiting happen here.
 pub fn check(
     member: &Arc<Member>,
-    budget: &ClientBudget,
-    validation_memory: ClientBudget,
+    session: &ClientSession,
     request: ProduceRequest,
     author: Author,
-    transaction: Option<(Arc<TransactionService>, Writer)>,
+    writer: Option<Writer>,
+    claimed: Option<&mut Claim>,
+) -> Result<Checked, AppendRejection> {
+    let topic = request.topic;
+    check_batch(member, session, request, author, writer, claimed)
+        .inspect_err(|rejection| WriteAudit::new(&session.access, topic, || member.metadata.state()).reject(rejection))
+}
+
+fn check_batch(
+    member: &Arc<Member>,
+    session: &ClientSession,
+    request: ProduceRequest,
+    author: Author,
+    transaction: Option<Writer>,
     claimed: Option<&mut Claim>,
 ) -> Result<Checked, AppendRejection> {
     let partition = PartitionId { topic: request.topic, index: request.partition };
@@ -159,7 +177,7 @@ pub fn check(
         let message = "a batch in a transaction must have its producer, and neither an idempotency key nor a condition";
         return Err(ApiError::new(ErrorCode::InvalidRequest, message).into());
     }
-    let transaction = transaction.map(|(service, writer)| Box::new((member.clone(), service, writer)));
+    let transaction = transaction.map(|writer| Box::new((member.clone(), session.broker.transactions.clone(), writer)));
     let author = match author {
         Author::Sdk(version) if is_key(header.producer_id) => Author::Keyed(check_keys(member, version)?),
         author => author,
@@ -177,7 +195,7 @@ pub fn check(
     let size = request.batch.len();
     let bytes = match claimed {
         Some(claimed) => claimed.split(size),
-        None => budget.try_claim(size),
+        None => session.append_budget().try_claim(size),
     };
     let bytes = bytes.ok_or_else(|| {
         let message = format!(
@@ -197,11 +215,12 @@ pub fn check(
         author,
         rules,
         bytes,
-        validation_memory,
+        validation_memory: session.validation_budget(),
         arrived,
         background: member.replicas.environment().engine.background().clone(),
         term: None,
         transaction,
+        audit: WriteAudit::new(&session.access, partition.topic, || member.metadata.state()),
     })
 }
 
@@ -268,7 +287,12 @@ impl Checked {
 
     /// Validates the records and submits the batch to Raft, which may apply backpressure. When this returns, the batch is
     /// either ordered or rejected.
-    pub async fn append(self) -> Result<Admitted, AppendRejection> {
+    pub async fn append(mut self) -> Result<Admitted, AppendRejection> {
+        let mut audit = self.audit.begin();
+        self.admit(&mut audit).await.inspect_err(|rejection| audit.reject(rejection))
+    }
+
+    async fn admit(self, audit: &mut WriteAudit) -> Result<Admitted, AppendRejection> {
         let (mut until, batch_bytes) = (self.arrived + ADMISSION_MAX, self.request.batch.len() as u64);
         let validated = self.validate(&mut until).await;
         let mut kind = self.kind();
@@ -297,7 +321,7 @@ impl Checked {
             // Options, clocks and builds change, so an earlier attempt may have passed the same checks.
             Err(rejection) => AppendTicket::Known(Ok(self.earlier_attempt(kind).await?.ok_or(rejection)?)),
         };
-        Ok(Admitted { partition, ticket, timeout, batch_bytes, arrived, background, append_time })
+        Ok(Admitted { partition, ticket, timeout, batch_bytes, arrived, background, append_time, audit: audit.begin() })
     }
 
     /// Finds the batch's transaction. Only its first batch in this partition has to ask the coordinator.
@@ -393,8 +417,8 @@ fn overloaded(partition: PartitionId) -> ApiError {
 
 impl Admitted {
     /// Waits until a majority has the batch on stable storage.
-    pub async fn finish(self) -> Result<ProduceResponse, ApiError> {
-        match timeout(self.timeout, self.ticket.finish()).await {
+    pub async fn finish(mut self) -> Result<ProduceResponse, ApiError> {
+        let response = match timeout(self.timeout, self.ticket.finish()).await {
             Ok(Ok(appended)) => {
                 let now = Instant::now();
                 COUNTERS.count_append(self.batch_bytes, now - self.arrived);
@@ -407,7 +431,9 @@ impl Admitted {
             }
             Ok(Err(error)) => Err(errors::of_append(self.partition, &error)),
             Err(_) => Err(errors::timeout("the append")),
-        }
+        };
+        self.audit.outcome = access::outcome(&response);
+        response
     }
 
     /// As [`finish`](Self::finish). Also returns the log-append time of the records, if they have one and are retained.

@@ -45,7 +45,7 @@ pub fn with_audit_record(
 }
 
 /// Describes a command for the audit log. Returns `None` for the routine commands that the cluster issues.
-fn described(state: &MetadataState, command: &MetadataCommand) -> Option<Description> {
+pub fn described(state: &MetadataState, command: &MetadataCommand) -> Option<Description> {
     let plain = |action, resource| Some((action, resource, String::new()));
     match command {
         MetadataCommand::AddNode(join) => plain("node.join", format!("node:{}", join.place.peer_address)),

@@ -77,10 +77,16 @@ pub(super) async fn send(
     let response = send_to_coordinator(member, session, coordinator_of(group), request, default_deadline(), None).await;
     if let Some(audit) = audit {
         let outcome = match &response {
+            Ok(KafkaAnswer::OffsetsDeleted(deleted)) if !deleted.contains(&true) => Some(AuditOutcome::Refused),
             Ok(_) => Some(AuditOutcome::Done),
             // There was no response, so the change may have been applied.
             Err(error) if error.code == ErrorCode::COORDINATOR_NOT_AVAILABLE => Some(AuditOutcome::Unknown),
-            Err(_) => None,
+            Err(error)
+                if [ErrorCode::NOT_COORDINATOR, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS].contains(&error.code) =>
+            {
+                None
+            }
+            Err(_) => Some(AuditOutcome::Refused),
         };
         audit.finish(outcome);
     }

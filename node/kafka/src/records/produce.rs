@@ -146,14 +146,11 @@ pub(crate) async fn begin(
             let sequenced =
                 sequenced.and_then(|header| order.rejected.track(&topic.name, topic.topic_id, index, &header));
             let check = || {
-                let transaction =
-                    writer.transpose()?.map(|writer| (session.client.broker.transactions.clone(), writer));
+                let writer = writer.transpose()?;
                 let (topic, author) = (seen.add(*found.as_ref()?, index)?, *author.as_ref()?);
                 let partition = names::partition(index)?;
                 let append = Append { topic, partition, batch, expected_end_offset: None, timeout };
-                let validation = session.client.validation_budget();
-                let claimed = claimed.as_mut();
-                Ok::<_, KafkaError>(append::check(member, &budget, validation, append, author, transaction, claimed)?)
+                Ok::<_, KafkaError>(append::check(member, &session.client, append, author, writer, claimed.as_mut())?)
             };
             let started = match check() {
                 Ok(checked) => {

@@ -107,7 +107,7 @@ impl Names {
         let needed = permissions::on_topics(api);
         let access = self.access.on_topic(state, topic);
         if access >= needed {
-            self.access.audit_use(topic, needed);
+            self.access.audit_read(topic, needed);
             return Ok(topic);
         }
         self.access.audit_denial(&access::topic_permission(&topic.name, needed));

@@ -6,9 +6,9 @@
 use std::{ops::Range, sync::atomic::Ordering::Relaxed};
 
 use bytes::Bytes;
-use quorate_log_engine::FrameKind;
+use quorate_log_engine::{Frame, FrameKind};
 use quorate_partition_state::{Append, Outcome};
-use quorate_record::{BatchHeader, hash_of_key};
+use quorate_record::{BatchHeader, for_each_key, hash_of_key};
 
 use super::Turn;
 use crate::{
@@ -16,7 +16,7 @@ use crate::{
     partition::{
         Appended, LookupError, PartitionReplica,
         machine::Committed,
-        read::{Found, KeyView},
+        read::{Found, KeyView, StoredBatch},
     },
 };
 
@@ -97,6 +97,20 @@ impl PartitionReplica {
                 },
             }
         }
+    }
+
+    /// Returns true if the record at a committed offset can be read, and has no value.
+    pub async fn is_tombstone(&self, offset: u64) -> bool {
+        let find = move |frames: &[Frame]| {
+            let mut found = false;
+            if let Some(Ok(batch)) = frames.first().cloned().map(StoredBatch::of_frame) {
+                drop(for_each_key(&batch.bytes, |at, _, is_tombstone| {
+                    found |= is_tombstone && at == offset.cast_signed()
+                }));
+            }
+            found
+        };
+        self.decode(self.read(offset, 1).await.unwrap_or_default(), find).await.unwrap_or_default()
     }
 
     async fn transactions_changed(&self, since: &Committed) {

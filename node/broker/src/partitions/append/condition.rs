@@ -7,7 +7,7 @@ use quorate_protocol::{ApiError, ErrorCode, ProduceResponse};
 use quorate_raft::{AppendError, AppendKind, AppendTicket, KeyCheck, LookupError};
 use tokio::time::{Instant, timeout_at};
 
-use super::{ADMISSION_MAX, Admitted, AppendRejection, Author, Checked, RESPONSE_WAIT_MAX};
+use super::{ADMISSION_MAX, Admitted, AppendRejection, Author, Checked, RESPONSE_WAIT_MAX, WriteAudit};
 use crate::{
     errors,
     partitions::keys::{reject_misplaced, require_index, too_slow},
@@ -23,6 +23,18 @@ impl Checked {
         expected: Option<u64>,
         deadline: Instant,
     ) -> Result<ProduceResponse, AppendRejection> {
+        let mut audit = self.audit.begin();
+        let admitted = self.admit_if(member, expected, &mut audit, deadline).await;
+        Ok(admitted.inspect_err(|rejection| audit.reject(rejection))?.finish().await?)
+    }
+
+    async fn admit_if(
+        mut self,
+        member: &Arc<Member>,
+        expected: Option<u64>,
+        audit: &mut WriteAudit,
+        deadline: Instant,
+    ) -> Result<Admitted, AppendRejection> {
         let (Author::Keyed(supported), None) = (self.author, self.request.expected_end_offset) else {
             let message =
                 "a batch with a condition on its key must have an idempotency key, and no expected end offset";
@@ -30,7 +42,7 @@ impl Checked {
         };
         let (id, arrived, timeout) = (self.partition, self.arrived, self.request.timeout.min(RESPONSE_WAIT_MAX));
         let background = self.background.clone();
-        let admitted = |ticket, batch_bytes| Admitted {
+        let mut admitted = |ticket, batch_bytes| Admitted {
             partition: id,
             ticket,
             timeout,
@@ -38,6 +50,7 @@ impl Checked {
             arrived,
             background: background.clone(),
             append_time: None,
+            audit: audit.begin(),
         };
         let validated = async {
             let partitions = require_index(member, id).await?;
@@ -54,7 +67,7 @@ impl Checked {
             // Options change, so an earlier attempt may have passed the same checks.
             Err(rejection) => {
                 let earlier = self.earlier_attempt(self.kind()).await?.ok_or(rejection)?;
-                return Ok(admitted(AppendTicket::Known(Ok(earlier)), 0).finish().await?);
+                return Ok(admitted(AppendTicket::Known(Ok(earlier)), 0));
             }
         };
         let batch_bytes = self.request.batch.len() as u64;
@@ -67,6 +80,14 @@ impl Checked {
             }
             Ok(Ok(KeyCheck::Duplicate(appended))) => AppendTicket::Known(Ok(appended)),
             Ok(Ok(KeyCheck::Refused(outcome))) => AppendTicket::Known(Err(AppendError::Refused(outcome))),
+            Ok(Ok(KeyCheck::Fails(Some(found))))
+                if expected.is_none() && timeout_at(deadline, self.replica.is_tombstone(found)).await == Ok(true) =>
+            {
+                let message = format!(
+                    "the key has its last record at offset {found}, which is a tombstone; to use a deleted key again, make its version the condition"
+                );
+                return Err(ApiError::new(ErrorCode::EndOffsetMismatch, message).into());
+            }
             Ok(Ok(KeyCheck::Fails(found))) => return Err(conflict(expected, found).into()),
             // Unlike the usual codes, this one tells the client that nothing was appended.
             Ok(Err(error @ LookupError::Fetch(_))) => {
@@ -78,7 +99,7 @@ impl Checked {
                 return Err(too_slow(&self.replica, id, Some(partitions), cause).await.into());
             }
         };
-        Ok(admitted(ticket, batch_bytes).finish().await?)
+        Ok(admitted(ticket, batch_bytes))
     }
 }
 
