@@ -153,6 +153,11 @@ pub(crate) fn warn(message: &str) {
     let _ = writeln!(io::stderr(), "quorate: warning: {}", visible(&one_line(message), "\t"));
 }
 
+/// Warns that the output may lack records. Scripts test for the prefix, so it must not change.
+pub(crate) fn warn_of_incomplete(message: &str) {
+    warn(&format!("incomplete: {message}"));
+}
+
 /// Prints a note to stderr, since stdout is for results only.
 pub(crate) fn note(message: &str) {
     let _ = writeln!(io::stderr(), "{}", visible(message, "\t"));

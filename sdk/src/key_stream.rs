@@ -35,12 +35,14 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// # Ok(()) }
 /// ```
 ///
-/// Reads are linearizable: they return every record that was acknowledged before the call, up to the key's first record in
-/// an open transaction. Aborted records are left out. If the topic has no `index.keys`, a read scans the key's partition up
-/// to its last stable offset, and conditions are rejected.
+/// Reads are linearizable: they return every record that was acknowledged before the call. If one of those follows a record of the key
+/// in an open transaction, they wait for that transaction. Aborted records are left out.
+///
+/// If the topic has no `index.keys`, conditions are rejected, and a read scans the partition that the default partitioner has for the
+/// key now. It misses records in other partitions, which [`TableBuilder::key`](crate::TableBuilder::key) finds.
 ///
 /// All methods fail with [`Error::Refused`] if the topic does not exist, and with [`Error::TimedOut`] if the partition has
-/// no leader, or its index is not built, before the client's timeout.
+/// no leader, its index is not built, or such a transaction has not ended, before the client's timeout.
 #[derive(Clone, Debug)]
 pub struct KeyStream {
     client: Client,
@@ -205,7 +207,8 @@ impl KeyStream {
         if let Ok(_permit) = self.client.router().key_waits.try_acquire() {
             return read(wait).await;
         }
-        let page = read(Duration::ZERO).await?;
+        // Not zero, which would fail if an open transaction holds records back.
+        let page = read(Duration::from_nanos(1)).await?;
         if page.is_complete && page.raw.batches.is_empty() {
             tokio::time::sleep(wait.min(POLL_INTERVAL)).await;
         }

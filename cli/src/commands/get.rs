@@ -51,9 +51,10 @@ impl View for VersionView {
 pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), Failure> {
     let (topic, format) =
         (&args.topic.topic, RecordFormat::select(context.format, args.format, RecordFormat::values())?);
-    let history = context.connect().await?.key(topic, args.key.as_bytes().to_vec()).read_last().await?;
+    let client = context.connect().await?;
+    let history = client.key(topic, args.key.as_bytes().to_vec()).read_last().await?;
     if !history.is_indexed {
-        warn_of_scan(topic);
+        warn_of_scan(&client.topic(topic).await?);
     }
     if let Some(version) = history.version().filter(|_| args.key_version) {
         return context.show(&VersionView { version: version.to_string() });

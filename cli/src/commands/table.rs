@@ -6,9 +6,9 @@ use std::os::unix::ffi::OsStrExt;
 use bytesize::ByteSize;
 use clap::Args;
 use futures::{FutureExt, StreamExt};
-use quorate::{ConsumedRecord, ErrorCode, TableChange, TableChanges};
+use quorate::{ErrorCode, TableChange, TableChanges};
 
-use super::consume::{NULL, RecordWriter};
+use super::consume::{NULL, RecordWriter, partitions};
 use crate::args::{self, TopicArg};
 use crate::closed_pipe;
 use crate::context::Context;
@@ -18,7 +18,8 @@ use crate::format::RecordFormat;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Reads the whole topic and prints the last record of each key, sorted by the bytes of the key. The result includes all \
-records that were acknowledged before the command started. Keys whose last record is a tombstone are omitted, and \
+records that were acknowledged before the command started; if an open transaction holds some back, it waits for up to \
+--timeout, and then fails. Keys whose last record is a tombstone are omitted, and \
 records without a key are ignored. The topic need not be compacted. With KEY, only that key is printed; if it does not \
 exist, the exit code is 1, unless --follow is given.
 
@@ -50,6 +51,9 @@ pub(crate) struct TableArgs {
     /// Ignore records that cannot be decoded; the keys that they change may show older values
     #[arg(long)]
     skip_unreadable: bool,
+    /// Do not wait for open transactions; records after their first one are then left out
+    #[arg(long)]
+    no_wait: bool,
     /// The maximum memory for the table, and for changes that are not printed yet
     #[arg(long, value_name = "SIZE", value_parser = args::size, default_value = "1GiB")]
     memory: ByteSize,
@@ -60,16 +64,18 @@ pub(crate) async fn run(context: &Context, args: TableArgs) -> Result<(), Failur
     let default = if key.is_some() { RecordFormat::values() } else { RecordFormat::keys_and_values() };
     let format = RecordFormat::select(context.format, args.format, default)?;
     let client = context.connect().await?;
+    if !args.no_wait && !args.follow {
+        let info = client.topic(topic).await?;
+        client.wait_until_readable(&info, &partitions(&info, &[])?).await?;
+    }
     let bytes_max = usize::try_from(args.memory.as_u64()).unwrap_or(usize::MAX);
-    let loading = client.table(topic).bytes_max(bytes_max).changes_bytes_max(bytes_max);
+    let loading = client.table(topic).key(key).bytes_max(bytes_max).changes_bytes_max(bytes_max);
     let explained = |failure: Failure| match failure.is(ErrorCode::LimitReached) {
         true => Failure::message(format!("the table of topic {topic} needs more than {}, raise --memory", args.memory)),
         false => failure,
     };
     let table = loading.skip_unreadable(args.skip_unreadable).await.map_err(|error| explained(error.into()))?;
-    let (mut entries, changes) = table.snapshot_and_changes();
-    let is_wanted = |entry: &ConsumedRecord| key.is_none() || entry.record.key.as_deref() == key;
-    entries.retain(is_wanted);
+    let (entries, changes) = table.snapshot_and_changes();
     if let Some(key) = args.key.as_deref().filter(|_| entries.is_empty() && !args.follow) {
         return Err(Failure::message(format!(
             "topic {topic} has no key {}, list its keys with `quorate table {topic}`",
@@ -84,18 +90,14 @@ pub(crate) async fn run(context: &Context, args: TableArgs) -> Result<(), Failur
     let followed = tokio::select! {
         biased;
         closed = closed_pipe::wait() => Err(closed),
-        followed = follow(changes, &mut writer, is_wanted) => followed,
+        followed = follow(changes, &mut writer) => followed,
     };
     writer.flush()?;
     followed.map_err(explained)
 }
 
 /// Prints the changes, and flushes the output whenever none is ready.
-async fn follow(
-    mut changes: TableChanges,
-    writer: &mut RecordWriter,
-    is_wanted: impl Fn(&ConsumedRecord) -> bool,
-) -> Result<(), Failure> {
+async fn follow(mut changes: TableChanges, writer: &mut RecordWriter) -> Result<(), Failure> {
     loop {
         let next = match changes.next().now_or_never() {
             Some(next) => next,
@@ -109,7 +111,7 @@ async fn follow(
             (deleted.record.value, deleted.record.headers) = (None, Vec::new());
             deleted
         });
-        if let Some(record) = entry.or(deleted).filter(&is_wanted) {
+        if let Some(record) = entry.or(deleted) {
             writer.write(&record)?;
         }
     }

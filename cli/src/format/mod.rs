@@ -1,6 +1,6 @@
 //! The output formats of `consume` and `table`. A format is parsed once and then applied to each record.
 //!
-//! The format specifiers, such as `%v`, are those of kcat and rpk.
+//! The format specifiers, such as `%v`, are the common ones of kcat and rpk. Where those disagree, kcat counts.
 
 mod csv;
 mod escape;
@@ -35,6 +35,8 @@ pub(crate) enum Piece {
     Offset,
     Key,
     Value,
+    KeySize,
+    ValueSize,
     Timestamp,
     Headers,
 }
@@ -168,8 +170,10 @@ impl Piece {
             'p' => Ok(Self::Partition),
             'o' => Ok(Self::Offset),
             'k' => Ok(Self::Key),
-            'v' => Ok(Self::Value),
-            'd' => Ok(Self::Timestamp),
+            'v' | 's' => Ok(Self::Value),
+            'K' => Ok(Self::KeySize),
+            'S' | 'V' => Ok(Self::ValueSize),
+            'd' | 'T' => Ok(Self::Timestamp),
             'h' => Ok(Self::Headers),
             other => Err(FormatError::Letter(other)),
         }
@@ -184,6 +188,8 @@ impl Piece {
             Self::Offset => write!(out, "{offset}"),
             Self::Key => out.write_all(record.key.as_deref().unwrap_or_default()),
             Self::Value => out.write_all(record.value.as_deref().unwrap_or_default()),
+            Self::KeySize => write!(out, "{}", record.key.as_ref().map_or(-1, |key| key.len().cast_signed())),
+            Self::ValueSize => write!(out, "{}", record.value.as_ref().map_or(-1, |value| value.len().cast_signed())),
             Self::Timestamp => write!(out, "{}", record.timestamp_ms),
             Self::Headers => {
                 for (position, header) in record.headers.iter().enumerate() {
@@ -230,6 +236,7 @@ mod tests {
     fn each_letter_writes_its_part_and_nothing_is_added() {
         let out = written("%t %p %o %k %v %d [%h]", &record());
         assert_eq!(out, b"orders 2 42 key value 1700000000000 [a=1,a=]");
+        assert_eq!(written("%s %T %K %S", &Record { key: None, ..record() }), b"value 1700000000000 -1 5");
     }
 
     #[test]

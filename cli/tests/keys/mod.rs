@@ -65,3 +65,75 @@ fn an_index_is_added_only_if_all_keys_are_in_their_partitions() {
     assert!(failure(&local, 1, "topic alter misplaced --index-keys").contains("the key \"a\" at offset 0"));
     assert!(json(&local, "topic describe misplaced")["key_index"].is_null());
 }
+
+#[test]
+fn a_topic_says_what_it_deletes_and_keeps_the_limits_that_were_chosen() {
+    let local = Local::start_real("1");
+    for (line, said) in [
+        ("create plain", "plain deletes records after 7days, and the oldest records beyond 10GiB per partition\n"),
+        ("create events --index-keys", "events keeps all records\n"),
+        ("create recent --index-keys --retention-time 7d", "recent deletes records after 7days\n"),
+        ("create chosen --retention-time 7d", "10GiB per partition\n"),
+        ("alter chosen --protected", "chosen deletes records after 7days\n"),
+        (
+            "create users --compact",
+            "users deletes all but the last record of each key, and tombstones 1day after that\n",
+        ),
+        (
+            "create short --compact --retention-time 1s --config min.compaction.lag.ms=2000",
+            "exceeds the retention time",
+        ),
+    ] {
+        let (_, notes) = run(&local, &format!("topic {line} --replication-factor 1"), "");
+        assert!(notes.contains(said), "{line}: {notes}");
+    }
+}
+
+#[test]
+fn a_copy_is_placed_by_key_and_a_window_has_all_of_its_timestamps() {
+    let local = Local::start_real("1");
+    text(&local, "topic create orders --replication-factor 1 --partitions 2 --index-keys");
+    let other = 1 - quorate::partition_of_key(b"a", 2);
+    let line =
+        |ms| format!("{}\n", serde_json::json!({"key": "a", "value": "x", "partition": other, "timestamp_ms": ms}));
+    run(&local, "produce orders --format json", &[1, 2, 4, 1, 3, 4].map(line).concat());
+    assert_eq!(text(&local, "consume orders --from @2 --until @4 --by timestamp --format %T"), "23");
+    assert_eq!(text(&local, "consume orders --until @2 --by timestamp --format %T --follow"), "11");
+    assert!(run(&local, "consume orders --until @2 --by timestamp --group g", "").1.contains("warning: incomplete: "));
+
+    run(&local, "produce orders --key-separator :", &(0..100).map(|key| format!("{key}:x\n")).collect::<String>());
+    assert_eq!(text(&local, "table orders a --memory 1KiB"), "x\n");
+    run(&local, "produce orders --tombstone", "a");
+    assert!(local.refused(&["produce", "orders", "--key", "a", "--if-new"], b"x").contains("tombstone"));
+}
+
+#[test]
+fn offsets_beyond_the_end_or_of_a_dropped_topic_can_be_corrected() {
+    let local = Local::start_real("1");
+    for topic in ["old", "new"] {
+        text(&local, &format!("topic create {topic} --replication-factor 1"));
+        run(&local, &format!("produce {topic}"), "a");
+        text(&local, &format!("consume {topic} --group app"));
+    }
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let client = quorate::Client::connect(&format!("127.0.0.1:{}", local.port)).await.unwrap();
+        let topic = client.topic(&"old".parse().unwrap()).await.unwrap().id;
+        client
+            .reset_group(&"app".parse().unwrap(), &[(quorate::PartitionId { topic, index: 0 }, Some(50))])
+            .await
+            .unwrap();
+    });
+    assert!(json(&local, "group describe app")["partitions"][0]["lag"].is_null());
+    run(&local, "produce old", "b");
+    local.paste(&format!("{} --yes", recommended(&failure(&local, 1, "consume old --group app"), "group reset")), b"");
+    assert_eq!(text(&local, "consume old --group app"), "b\n");
+
+    let mut member = local.spawn("consume new --group app --follow --count 2");
+    run(&local, "produce new", "b");
+    assert_eq!(BufReader::new(member.stdout.as_mut().unwrap()).lines().next().unwrap().unwrap(), "b");
+    assert!(failure(&local, 1, "group delete app --topic new --yes").contains("member"));
+    assert_eq!(json(&local, "group delete app --topic old --yes")["partitions"], 1);
+    assert_eq!(json(&local, "group describe app")["partitions"].as_array().unwrap().len(), 1);
+    run(&local, "produce new", "c");
+    assert!(member.wait().unwrap().success());
+}

@@ -76,6 +76,8 @@ fn readers_stop_at_an_open_transaction_until_it_is_aborted() {
     let (read, said) = run(&local, "consume orders", "");
     assert!(read == "a\nb\nc\n" && said.contains("holds back partition 0 from offset 5"), "{read}{said}");
     assert_eq!(text(&local, "consume orders --from -2"), "b\nc\n");
+    assert!(failure(&local, 1, "table orders --timeout 2s").contains("holds back partition 0 from offset 5"));
+    assert_eq!(text(&local, "table orders --no-wait"), "");
     assert_eq!(text(&local, "consume orders --until -1"), "a\nb\n");
     assert_eq!(text(&local, "consume orders --from 6"), "");
     assert_eq!(text(&local, "consume orders --from -3 --uncommitted"), "c\nstill open\nlater\n");

@@ -1,4 +1,4 @@
-//! Consumer group lag, computed from the end offsets that nodes have reported: one request per group and none per
+//! Consumer group lag, computed from the end offsets that nodes have reported: at most two requests per group, and none per
 //! partition.
 
 use futures::{StreamExt, stream};
@@ -13,10 +13,13 @@ pub(crate) async fn lags(client: &Client, groups: &[GroupSummary]) -> Result<Vec
     if groups.iter().all(|group| group.committed_partition_count == 0) {
         return Ok(vec![None; groups.len()]);
     }
-    let retained = RetainedOffsets::of(&client.topics().await?);
-    let asked: Vec<_> = groups.iter().map(|group| client.group(&group.name)).collect();
-    let asked = stream::iter(asked).buffered(GROUPS_ASKED_MAX);
-    Ok(asked.map(|group| lag(&group.ok()?, &retained)).collect().await)
+    let retained = &RetainedOffsets::of(&client.topics().await?);
+    let asked = groups.iter().map(|group| async move {
+        let group = client.group(&group.name).await.ok()?;
+        lag(&group, &retained.readable_by(client, &group).await)
+    });
+    let asked: Vec<_> = asked.collect();
+    Ok(stream::iter(asked).buffered(GROUPS_ASKED_MAX).collect().await)
 }
 
 /// The sum over all partitions that the user may see.

@@ -47,7 +47,7 @@ pub(crate) fn routes() -> OpenApiRouter<Shared> {
         .routes(routes!(compaction::compact))
         .routes(routes!(groups::list))
         .routes(routes!(groups::get, groups::delete))
-        .routes(routes!(offsets::put))
+        .routes(routes!(offsets::put, offsets::delete))
         .routes(routes!(cluster::info))
         .routes(routes!(cluster::health))
         .routes(routes!(cluster::tasks))

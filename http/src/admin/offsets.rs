@@ -1,10 +1,13 @@
-//! The endpoint that resets the offsets of a consumer group with no active members.
+//! The endpoints that reset and delete the offsets of a consumer group.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use axum::{extract::State, http::Uri};
 use quorate::{Client, Isolation, PartitionIndex, TimeKind, TopicInfo};
-use quorate_views::{ResetError, ResetOffsets, ResetView, apply_reset, committed_offsets, plan_reset, readable_offset};
+use quorate_views::{
+    OffsetsDeletedView, ResetError, ResetOffsets, ResetView, apply_reset, committed_offsets, plan_reset,
+    readable_offset,
+};
 use serde::{Deserialize, Serialize};
 use utoipa::{
     PartialSchema, ToSchema,
@@ -116,6 +119,33 @@ pub(super) async fn put(
     let committed = committed_offsets(client, &group).await?;
     apply_reset(client, &group, &topic, &offsets).await?;
     Ok(Line(ResetView::new(&group, &topic, &committed, &offsets)))
+}
+
+/// Delete the offsets of a consumer group in one topic
+///
+/// The topic then no longer counts as lag. The group may have members, but none that reads the topic.
+#[utoipa::path(
+    delete,
+    path = "/v1/groups/{group}/offsets",
+    operation_id = "delete_offsets",
+    tag = "groups",
+    params(OfGroup, ("topic" = String, Query, description = "The topic", example = "orders")),
+    responses(
+        (status = 200, description = "The offsets were deleted", body = OffsetsDeletedView),
+        (status = 404, description = "The group or the topic does not exist"),
+        (status = 409, description = "A member reads the topic: stop it first"),
+    ),
+)]
+pub(super) async fn delete(
+    caller: Caller,
+    InPath(group): InPath<OfGroup>,
+    uri: Uri,
+) -> Result<Line<OffsetsDeletedView>, Problem> {
+    let (group, query) = (group.name()?, Query::read(&uri, &["topic"])?);
+    let topic =
+        query::topic(query.text("topic")?.ok_or_else(|| Problem::malformed("the topic is missing: add ?topic=NAME"))?)?;
+    let partitions = caller.client.delete_offsets(&group, &topic).await?;
+    Ok(Line(OffsetsDeletedView { group: group.as_str().to_owned(), topic: topic.to_string(), partitions }))
 }
 
 /// Resolves a position in each of `partitions` to an offset between the first retained offset and the last stable offset.

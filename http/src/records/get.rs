@@ -8,7 +8,7 @@ use axum::{
     http::{HeaderMap, HeaderValue, Uri, header},
     response::{IntoResponse, Response},
 };
-use quorate::{Isolation, PartitionIndex, TopicName, partition_of_key};
+use quorate::{Isolation, PartitionIndex, TopicInfo, partition_of_key};
 use tokio::time::{Instant, timeout_at};
 
 use super::{
@@ -122,14 +122,15 @@ pub(super) async fn get(
     InPath(topic): InPath<String>,
     request: Request,
 ) -> Result<Response, Problem> {
-    respond(shared, caller, query::topic(&topic)?, None, request).await
+    let info = caller.client.topic(&query::topic(&topic)?).await?;
+    respond(shared, caller, info, None, request).await
 }
 
 /// Responds with the records of a topic, or of one key.
 pub(super) async fn respond(
     shared: Shared,
     caller: Caller,
-    topic: TopicName,
+    info: TopicInfo,
     key: Option<Bytes>,
     request: Request,
 ) -> Result<Response, Problem> {
@@ -138,7 +139,6 @@ pub(super) async fn respond(
     let mut upgrades = parts.headers.get_all(header::UPGRADE).iter().filter_map(|value| value.to_str().ok());
     let is_socket = upgrades.any(|value| value.to_ascii_lowercase().contains("websocket"));
     let is_events = wants_events(&parts.headers);
-    let info = caller.client.topic(&topic).await?;
     let only = key.as_ref().map(|key| partition_of_key(key, info.config.partitions)).or(options.partition);
     let (partitions, isolation) = (position::partitions(&info, only)?, options.isolation);
     let cursor =

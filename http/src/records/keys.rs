@@ -6,7 +6,7 @@ use axum::{
     body::Bytes,
     extract::{Request, State},
     http::{HeaderMap, HeaderName, StatusCode, Uri, header},
-    response::Response,
+    response::{IntoResponse, Response},
 };
 use percent_encoding::percent_decode_str;
 use quorate::{
@@ -57,7 +57,8 @@ pub(super) fn entity_tag(offset: Option<u64>) -> Option<[(HeaderName, String); 1
 /// Get the latest value of a key
 ///
 /// Returns the raw bytes as an attachment. The `ETag` is the offset of the record. The result reflects all appends that
-/// were acknowledged before the request. Without `index.keys`, the key's whole partition is read.
+/// were acknowledged before the request. Without `index.keys`, the key's whole partition is read, and the header
+/// `Quorate-Searched-Partition` names it if the topic has others. `/table?key=` searches all partitions.
 #[utoipa::path(
     get,
     path = "/v1/topics/{topic}/keys/{key}",
@@ -76,7 +77,22 @@ pub(super) fn entity_tag(offset: Option<u64>) -> Option<[(HeaderName, String); 1
 pub(super) async fn value(State(shared): State<Shared>, caller: Caller, uri: Uri) -> Result<Response, Problem> {
     let ((topic, key), client) = (topic_and_key(&uri)?, &caller.client);
     Query::read(&uri, &[])?;
-    let topic = &client.topic(&topic).await?;
+    let topic = client.topic(&topic).await?;
+    Ok((searched_partition(client, &topic, &key).await?, last_value(&shared, client, &topic, key).await)
+        .into_response())
+}
+
+/// Returns the header that names the only partition which is searched, if others may have records of the key.
+async fn searched_partition(
+    client: &Client,
+    topic: &TopicInfo,
+    key: &[u8],
+) -> Result<Option<[(&'static str, String); 1]>, Error> {
+    let is_partial = topic.config.partitions > 1 && !client.topic_options(topic).await?.has_key_index();
+    Ok(is_partial.then(|| [("quorate-searched-partition", partition_of_key(key, topic.config.partitions).to_string())]))
+}
+
+async fn last_value(shared: &Shared, client: &Client, topic: &TopicInfo, key: Bytes) -> Result<Response, Problem> {
     let (budget, partition) = (&shared.read_bytes, partition_of_key(&key, topic.config.partitions));
     let (isolation, tags) = (Isolation::Committed, Tags::of_key(client, topic, &key).await?);
     let fetch =
@@ -138,7 +154,7 @@ impl Sink for LastOffset {
 ///
 /// Returns the committed records of one key, with the pages, streams, events and WebSocket of `/records`. A page that
 /// reaches the key's last record has the offset of that record as its `ETag`. Without `index.keys`, the key's partition
-/// is scanned.
+/// is scanned, and the header `Quorate-Searched-Partition` names it if the topic has others.
 #[utoipa::path(
     get,
     path = "/v1/topics/{topic}/keys/{key}/records",
@@ -166,7 +182,9 @@ pub(super) async fn records(
     request: Request,
 ) -> Result<Response, Problem> {
     let (topic, key) = topic_and_key(request.uri())?;
-    get::respond(shared, caller, topic, Some(key), request).await
+    let topic = caller.client.topic(&topic).await?;
+    let searched = searched_partition(&caller.client, &topic, &key).await?;
+    Ok((searched, get::respond(shared, caller, topic, Some(key), request).await?).into_response())
 }
 
 /// Append records to a key

@@ -29,8 +29,8 @@ const SMALL_TABLES_MAX: usize = 8;
 /// Get the current value of each key
 ///
 /// Returns the last record of each key as one JSON object per line, sorted by key. Keys whose last record is a tombstone
-/// are omitted. The result reflects all appends that were acknowledged before the request. Each request reads the whole
-/// topic, and the table must fit into half of `limits.http_bytes_in_flight`, even if only one key is requested.
+/// are omitted. The result reflects all appends that were acknowledged before the request, so it may wait for an open transaction.
+/// Each request reads the whole topic, and the result must fit into half of `limits.http_bytes_in_flight`.
 #[utoipa::path(
     get,
     path = "/v1/topics/{topic}/table",
@@ -55,7 +55,9 @@ pub(super) async fn table(
 ) -> Result<Response, Problem> {
     let (topic, query) = (query::topic(&topic)?, Query::read(&uri, &["partition", "key"])?);
     let only = query.parsed("partition", "a partition number, starting at 0")?;
-    let partitions = position::partitions(&caller.client.topic(&topic).await?, only)?;
+    let info = caller.client.topic(&topic).await?;
+    let partitions = position::partitions(&info, only)?;
+    caller.client.wait_until_readable(&info, &partitions).await?;
     let key = query.bytes("key");
     let (records, claim) = load(&shared.read_bytes, &caller.client, &topic, &partitions, key).await?;
     if key.is_some() && records.is_empty() {
@@ -88,13 +90,13 @@ async fn load(
         let (mut records, mut bytes) = (Vec::new(), 0);
         // One at a time: a consumer holds whole batches of each of its partitions.
         for partition in partitions {
-            let builder = client.table(topic).partitions(vec![*partition]).fetch_bytes(FETCH_BYTES);
+            let builder = client.table(topic).partitions(vec![*partition]).key(key).fetch_bytes(FETCH_BYTES);
             let table = match builder.bytes_max(bytes_max.saturating_sub(bytes)).await {
                 Err(error) if error.code() == Some(ErrorCode::LimitReached) => return Ok(None),
                 loaded => loaded?,
             };
             bytes += table.bytes();
-            records.extend(key.map_or_else(|| table.snapshot(), |key| table.get(key).into_iter().collect()));
+            records.extend(table.snapshot());
         }
         // Of several partitions with a key, the latest record counts, as in a table of all partitions.
         records.sort_by(|left, right| {

@@ -372,7 +372,8 @@ fn the_crc_by_bits_is_the_known_one() {
 
 #[test]
 fn a_filler_is_a_commit_marker() {
-    let [marker] = RecordBatchDecoder::decode(&mut quorate_record::filler(41)).unwrap().records.try_into().unwrap();
+    let [marker] =
+        RecordBatchDecoder::decode(&mut quorate_record::filler(41, 41, -1)).unwrap().records.try_into().unwrap();
     assert_eq!((marker.offset, marker.control, marker.transactional), (41, true, true));
     assert_eq!((marker.key.unwrap(), marker.value.unwrap()), (vec![0, 0, 0, 1].into(), vec![0; 6].into()));
 }

@@ -33,7 +33,10 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
         || ApiError::new(ErrorCode::Overloaded, "the node has too many fetched records in flight; try again");
     let (replica, until) = (find_led(member, id)?, deadline.min(Instant::now() + max_wait.min(limits::FETCH_WAIT_MAX)));
     confirmed_end(&replica, id, deadline).await?;
-    let (mut query, mut known_last) = (KeyQuery { key, from, only_last, needs_last_offset: true, bytes_max }, None);
+    // A reader that waits for new records gets those that are held back in the same way.
+    let needs_held_back = max_wait.is_zero();
+    let (mut query, mut known_last) =
+        (KeyQuery { key, from, only_last, needs_last_offset: true, needs_held_back, bytes_max }, None);
     loop {
         let (partitions, seen) = (member.indexed_partitions(id), replica.high_watermark());
         check_partition(member, id, &query.key)?;
@@ -53,12 +56,17 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
                 None => replica.scan_key(&query).await,
             }
         };
-        let KeyRecords { batches, next_offset, is_complete, last_offset } = match timeout_at(deadline, read).await {
-            Ok(read) => read.map_err(failed)?,
-            Err(_) => return Err(timed_out().await),
-        };
+        let KeyRecords { batches, next_offset, is_complete, is_held_back, last_offset } =
+            match timeout_at(deadline, read).await {
+                Ok(read) => read.map_err(failed)?,
+                Err(_) => return Err(timed_out().await),
+            };
         reject_misplaced(&replica, id, partitions).await?;
-        let last_offset = last_offset.or(known_last);
+        if is_held_back && batches.is_empty() {
+            let message = "an open transaction holds back acknowledged records of the key; try again, or see `quorate transaction list`";
+            return Err(ApiError::new(ErrorCode::NotReady, message));
+        }
+        let (is_complete, last_offset) = (is_complete && !is_held_back, last_offset.or(known_last));
         let retained = replica.log_start_offset()..replica.high_watermark();
         let is_in_range = (retained.start..=retained.end).contains(&from) || from == 0;
         if batches.is_empty() && is_complete && is_in_range && Instant::now() < until {

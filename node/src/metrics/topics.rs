@@ -13,7 +13,7 @@ use super::{catalog, samples::Samples};
 
 /// Together with the other metrics, a node has at most 10,000 series.
 pub(crate) const SERIES_MAX: usize = 9_500;
-/// The timeout for collecting committed offsets from the coordinators, and separately for last stable offsets.
+/// The timeout for collecting committed offsets from the coordinators.
 const OFFSETS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The size of the partitions of a topic that this node leads.
@@ -48,11 +48,10 @@ impl TopicSeries {
         let offsets = broker.coordinators.committed(member, SERIES_MAX);
         let offsets = Handle::current().block_on(async { tokio::time::timeout(OFFSETS_TIMEOUT, offsets).await });
         let offsets = offsets.unwrap_or_default();
-        if !offsets.offsets.is_empty() {
-            // Members cannot read beyond the last stable offset, so those records are not lag.
-            for (partition, end) in Handle::current().block_on(member.stable_ends(OFFSETS_TIMEOUT)) {
-                retained.entry(partition).and_modify(|range| range.end = range.end.min(end).max(range.start));
-            }
+        let behind =
+            offsets.offsets.iter().filter(|(_, id, offset)| retained.get(id).is_some_and(|range| *offset < range.end));
+        for (partition, end) in Handle::current().block_on(member.record_ends(behind.map(|(_, id, _)| *id).collect())) {
+            retained.entry(partition).and_modify(|range| range.end = end.max(range.start));
         }
         let name = |topic| state.topic(topic).map(|row| row.name.to_string());
         Self::of(name, sizes(&own), &offsets, &retained)

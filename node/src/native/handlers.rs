@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_cluster_config::{NodeId, PartitionId, ProducerId, Timeline, TopicId, TopicName, TopicOptions};
+use quorate_cluster_config::{NodeId, PartitionId, ProducerId, Timeline, TopicId, TopicName, TopicOptions, limits};
 use quorate_metadata::{GroupAccess, MetadataState, TopicRow};
 use quorate_node_broker::{
     admin::{self, certificates, recovery, security},
@@ -276,7 +276,14 @@ impl QuorateApi for Server {
     }
 
     async fn trim(self, context: Context, request: TrimRequest) -> Result<TrimResponse, ApiError> {
-        trim::trim(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+        trim::trim(
+            self.session.member()?,
+            &self.session.access,
+            request,
+            trim::Trimmable::All,
+            work_until(context.deadline),
+        )
+        .await
     }
 
     async fn compact(self, context: Context, request: CompactionRequest) -> Result<CompactionTicket, ApiError> {
@@ -336,6 +343,11 @@ impl QuorateApi for Server {
         request: TimestampRequest,
     ) -> Result<OffsetsResponse, ApiError> {
         lookups::offset_at_timestamp(self.session.member()?, request, work_until(context.deadline)).await
+    }
+
+    async fn record_ends(self, _: Context, partitions: Vec<PartitionId>) -> Result<Vec<(PartitionId, u64)>, ApiError> {
+        let partitions = partitions.into_iter().take(limits::OFFSETS_PER_GROUP_MAX).collect();
+        Ok(Box::pin(self.session.member()?.record_ends(partitions)).await.into_iter().collect())
     }
 
     async fn arrival_time(self, context: Context, request: ArrivalRequest) -> Result<Option<i64>, ApiError> {

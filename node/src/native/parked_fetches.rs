@@ -4,7 +4,7 @@
 //! A change to a partition wakes only the fetches parked on it. The response includes records that are still in memory,
 //! as new records are. Otherwise it only names the partition, and the client sends a separate fetch for it.
 
-use std::iter::zip;
+use std::{iter::zip, sync::Arc};
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use quorate_cluster_config::{PartitionId, limits};
@@ -107,7 +107,7 @@ pub(super) async fn fetch_any(
 
 /// Opens a reader for a fetch if the client may read the topic. Permissions may have changed since the fetch was
 /// parked.
-fn reader(member: &Member, access: &Access, fetch: &ParkedFetch) -> Result<PartitionReader, ApiError> {
+fn reader(member: &Arc<Member>, access: &Access, fetch: &ParkedFetch) -> Result<PartitionReader, ApiError> {
     let requirement = Requirement::Topic { id: fetch.topic, named: None, access: TopicAccess::Read };
     access.check(&member.metadata.state(), requirement)?;
     let id = PartitionId { topic: fetch.topic, index: fetch.partition };
@@ -115,7 +115,7 @@ fn reader(member: &Member, access: &Access, fetch: &ParkedFetch) -> Result<Parti
 }
 
 /// Parks a fetch until its partition has records, or this node can no longer serve it.
-fn park(member: &Member, slots: &ClientBudget, access: &Access, version: u16, fetch: ParkedFetch) -> New {
+fn park(member: &Arc<Member>, slots: &ClientBudget, access: &Access, version: u16, fetch: ParkedFetch) -> New {
     let reader = reader(member, access, &fetch).and_then(|reader| reader.finish(true).map(|()| reader));
     // If no slot is free, the client falls back to a separate fetch for this partition.
     let (Ok(reader), Some(slot)) = (reader, slots.try_claim(1)) else { return Err(fetch) };
@@ -129,7 +129,7 @@ fn park(member: &Member, slots: &ClientBudget, access: &Access, version: u16, fe
 }
 
 /// Builds the response for completed fetches, with as many batches as fit.
-fn respond(member: &Member, session: &ClientSession, version: u16, completed: &[ParkedFetch]) -> FetchAnyResponse {
+fn respond(member: &Arc<Member>, session: &ClientSession, version: u16, completed: &[ParkedFetch]) -> FetchAnyResponse {
     let mut response = FetchAnyResponse::without_batches(completed.iter().copied());
     let Some(claim) = session.fetch_budget().try_claim(RESPONSE_BYTES_MAX) else {
         // The client's next fetches wait for memory.

@@ -47,6 +47,10 @@ pub(crate) fn check<E>(
         Call::Fetch { request } | Call::FetchSparse { request } | Call::FetchUncommitted { request } => {
             topic(request.topic, TopicAccess::Read)
         }
+        Call::RecordEnds { partitions } => {
+            partitions.iter().try_for_each(|id| topic(id.topic, TopicAccess::See))?;
+            require(Requirement::Known)
+        }
         Call::Offsets { request } => topic(request.topic, TopicAccess::See),
         Call::OffsetAtTimestamp { request } => topic(request.topic, TopicAccess::See),
         Call::ArrivalTime { request } => topic(request.topic, TopicAccess::See),
@@ -165,7 +169,7 @@ macro_rules! with_all_calls {
             CreateTopicWithOptions AlterTopicWithOptions TopicOptions FetchSparse Compact CompactionInfo Erasure
             TransactionsTopic CoordinateTransaction ProduceInTransaction CommitInTransaction FetchUncommitted PartitionTransactions
             PendingOffsets ReadKey ProduceIf KeyIndex Archive RestoreTopic Healing Restore RestorePeriods RestoreProgress Timeline
-            BackUpTopic)
+            BackUpTopic RecordEnds)
     };
 }
 

@@ -11,9 +11,7 @@ use quorate_kafka_protocol::{
         InitProducerIdRequest,
     },
 };
-use quorate_record::{
-    Compression, DecodeLimits, ProducerStamp, UNPROTECTED_SIZE, decode_batch, filler, split_batches, stamp,
-};
+use quorate_record::{Compression, DecodeLimits, ProducerStamp, decode_batch, filler, split_batches};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -50,8 +48,7 @@ fn record(text: &str, timestamp_ms: i64) -> Record {
 }
 
 fn is_filler(batches: &[u8], offset: i64) -> bool {
-    let (filler, epoch) = (filler(offset), leader_epoch(batches));
-    epoch > 0 && batches == [&stamp(&filler, offset, epoch), &filler[UNPROTECTED_SIZE..]].concat()
+    leader_epoch(batches) > 0 && *batches == filler(offset, offset, leader_epoch(batches))
 }
 
 impl Partition {
@@ -200,6 +197,11 @@ async fn tombstones_expire_and_consumers_cross_the_gaps_at_both_ends() {
     partition.wait_for("1b 3a- 4c-").await;
     partition.keeps("1b 3a- 4c-").await;
     partition.wait_for("1b |4").await;
+    // A client that would deliver a marker gets one before its position.
+    let old =
+        partition.client.call(4, &fetch(TOPIC, [(0, 4)], PATIENCE)).await.responses.remove(0).partitions.remove(0);
+    let batches = old.records.unwrap().into_bytes();
+    assert_eq!(batches, filler(3, 4, leader_epoch(&batches)));
     // The filler does not wait for `min_bytes`, and a consumer at the end gets none.
     let request = FetchRequest { min_bytes: 1 << 20, ..fetch(TOPIC, [(0, 2)], 2 * PATIENCE) };
     let response = partition.client.fetch(&request).await.remove(0);

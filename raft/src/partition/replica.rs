@@ -181,6 +181,7 @@ pub struct PartitionReplica {
     pub(super) upload_hold: Mutex<super::archived::UploadHold>,
     pub(super) enlistments: Mutex<Enlistments>,
     pub(super) run_tables: RunTables,
+    pub(super) last_gap: Mutex<super::read::LastGap>,
     pub(super) key_indexes: Arc<KeyIndexes>,
     /// Present once it was needed.
     pub(super) key_index: tokio::sync::Mutex<Option<Arc<KeyIndex>>>,
@@ -237,6 +238,7 @@ impl PartitionReplica {
             key_indexes: environment.key_indexes.clone(),
             key_index,
             run_tables: RunTables::default(),
+            last_gap: Mutex::default(),
             indexing,
             turns,
             archived: Archived::new(environment),

@@ -28,7 +28,8 @@ pub struct KeyRequest {
     pub max_wait: Duration,
 }
 
-/// Records of one key. They end before its first record in an open transaction.
+/// Records of one key. They end before its first record in an open transaction. If committed records of the key follow that, a
+/// request without a wait gets an incomplete response, and then a retryable error.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyResponse {
     /// Concatenated batches that contain nothing else. There may be none although the response is not complete.
@@ -39,7 +40,7 @@ pub struct KeyResponse {
     pub retained: Range<u64>,
     /// True if no record of the key follows.
     pub is_complete: bool,
-    /// False if the topic has no key index, and the partition was scanned up to its last stable offset.
+    /// False if the topic has no key index, and the partition was scanned.
     pub is_indexed: bool,
     /// The offset of the key's last record, if it has one and the topic has an index.
     pub last_offset: Option<u64>,

@@ -331,5 +331,10 @@ service! {
             _ = topic;
             Err(no_archive())
         }
+        /// Since version 17: the offsets at which the committed records end. Partitions for which that is unknown are omitted.
+        fn record_ends(_api, _context, partitions: Vec<PartitionId>) -> Vec<(PartitionId, u64)> {
+            drop(partitions);
+            Ok(Vec::new())
+        }
     }
 }

@@ -13,6 +13,8 @@ use crate::{MemberId, coordinator_of};
 
 /// The first protocol version that supports transactions.
 pub const TRANSACTIONS_SINCE: u16 = 14;
+/// The first protocol version that reports where the committed records of a partition end.
+pub const RECORD_ENDS_SINCE: u16 = 17;
 
 /// Returns the partition that coordinates a transactional id. The mapping is that of [`coordinator_of`].
 #[must_use]

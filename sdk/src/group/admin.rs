@@ -4,10 +4,10 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate_cluster_config::{
-    Name, PartitionId,
+    Name, PartitionId, TopicName,
     limits::{COORDINATOR_GROUPS, OFFSETS_PER_COMMIT_MAX},
 };
-use quorate_protocol::{Committer, ErrorCode, GroupInfo, GroupRequest, GroupResponse, GroupSummary};
+use quorate_protocol::{Committer, ErrorCode, GroupInfo, GroupRequest, GroupResponse, GroupSummary, Isolation};
 
 use super::{Lag, coordinator::unexpected};
 use crate::{active_clock, client::Client, error::Error, time::bounded};
@@ -52,13 +52,16 @@ impl Client {
     }
 
     /// Returns a group's lag in each partition that has a committed offset. A partition is omitted if its lag cannot be
-    /// determined within the `within` timeout, for example because it has no leader or its topic was deleted.
+    /// determined within the `within` timeout, for example because it has no leader or its topic was deleted. It is also
+    /// omitted if its committed offset is beyond its end, where the group would skip new records.
     pub async fn group_lag(&self, group: &GroupInfo, within: Duration) -> BTreeMap<PartitionId, Lag> {
         let deadline = active_clock::now() + bounded(within);
         let committed: Vec<_> = group.committed.iter().map(|(id, committed)| (*id, committed.offset)).collect();
         stream::iter(committed)
             .map(|(id, offset)| async move {
-                Some((id, active_clock::until(deadline, self.lag(id, offset)).await?.ok()?))
+                let lag = active_clock::until(deadline, self.lag(id, offset)).await?.ok()?;
+                let end = active_clock::until(deadline, self.end_offset(id, Isolation::Uncommitted));
+                (lag.records > 0 || offset <= end.await?.ok()?).then_some((id, lag))
             })
             .buffer_unordered(PARTITIONS_ASKED_MAX)
             .filter_map(|lag| async move { lag })
@@ -78,6 +81,18 @@ impl Client {
             Err(Error::Refused { code: ErrorCode::UnknownGroup, outcome_unknown: true, .. }) => Ok(()),
             deleted => deleted.map(drop),
         }
+    }
+
+    /// Deletes the committed offsets of a consumer group in one topic, and returns their number. The group may have members, but none
+    /// that reads the topic.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] with [`ErrorCode::UnknownGroup`], [`ErrorCode::UnknownTopic`] or [`ErrorCode::GroupNotEmpty`].
+    pub async fn delete_offsets(&self, name: &Name, topic: &TopicName) -> Result<usize, Error> {
+        let (topic, group) = (self.topic(topic).await?.id, self.group(name).await?);
+        let offsets: Vec<_> =
+            group.committed.iter().filter(|(id, _)| id.topic == topic).map(|(id, _)| (*id, None)).collect();
+        self.reset_group(name, &offsets).await.map(|()| offsets.len())
     }
 
     /// Resets the committed offsets of a consumer group, forward or backward. The group must have no members. `None`

@@ -3,16 +3,19 @@
 use std::{ops::Range, time::Duration};
 
 use quorate_cluster_config::PartitionId;
-use quorate_protocol::{ArrivalRequest, FetchRequest, Isolation, OffsetQuery, ServeFrom, TIME_LOOKUPS_SINCE};
+use quorate_protocol::{
+    ApiError, ArrivalRequest, FetchRequest, Isolation, OffsetQuery, RECORD_ENDS_SINCE, ServeFrom, TIME_LOOKUPS_SINCE,
+};
 use quorate_record::{BatchHeader, split_batches};
+use tarpc::{client::RpcError, context::Context};
 
 use crate::{client::Client, connection::NodeApi, error::Error, time::unix_time_ms};
 
 /// The distance between a consumer's position and the end of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lag {
-    /// The number of unread records. It is an upper bound if offsets have no record, as after compaction or
-    /// transactions.
+    /// The number of unread records. It is 0 exactly if there are none. Otherwise it is an upper bound, because it includes the gaps
+    /// that compaction and transactions have left before the last record.
     pub records: u64,
     /// The time since the leader received the first unread record, by the local clock; zero if there is none. Record
     /// timestamps do not matter, unless the leader runs a build that cannot report arrival times.
@@ -34,7 +37,26 @@ fn age(timestamp_ms: i64, now_ms: i64) -> Duration {
     Duration::from_millis(age_ms.unsigned_abs())
 }
 
+/// Returns the ends of the committed records, or none if the node's build does not know them.
+async fn record_ends(
+    api: NodeApi,
+    context: Context,
+    partitions: Vec<PartitionId>,
+) -> Result<Result<Vec<(PartitionId, u64)>, ApiError>, RpcError> {
+    if api.version < RECORD_ENDS_SINCE { Ok(Ok(Vec::new())) } else { api.record_ends(context, partitions).await }
+}
+
 impl Client {
+    /// Returns the offset after the last record that a reader of committed records gets, for each partition in which it is known. It
+    /// takes one request, and needs no leaders.
+    ///
+    /// # Errors
+    /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time.
+    pub async fn record_ends(&self, partitions: &[PartitionId]) -> Result<Vec<(PartitionId, u64)>, Error> {
+        let call = self.call("read the ends of partitions");
+        self.router().call_any(call, |api, context| record_ends(api, context, partitions.to_vec())).await
+    }
+
     /// Returns the lag of a consumer whose next offset is `offset`. If that record was deleted, the first retained
     /// offset is used. The end of the partition is its last stable offset.
     ///
@@ -51,7 +73,17 @@ impl Client {
         offset: u64,
         isolation: Isolation,
     ) -> Result<Lag, Error> {
-        let end = self.end_offset(partition, isolation).await?;
+        let mut end = self.end_offset(partition, isolation).await?;
+        if offset < end && isolation == Isolation::Committed {
+            let call = self.call(format!("read the lag of {}", self.router().topology().place(partition)));
+            let ask = |api, context| record_ends(api, context, vec![partition]);
+            end = self
+                .router()
+                .call_leader(partition.topic, partition.index, call, ask)
+                .await?
+                .pop()
+                .map_or(end, |(_, end)| end);
+        }
         let start = self.partition_offset(partition, OffsetQuery::First).await?;
         let records = Lag::records_after(offset, start..end);
         let since_ms = if records == 0 { None } else { self.arrival_time(partition, end - records).await? };

@@ -1,5 +1,6 @@
 //! Table configuration.
 
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorate_cluster_config::{PartitionIndex, TopicName};
 use quorate_protocol::Isolation;
@@ -8,7 +9,7 @@ use super::{Table, state::State};
 use crate::{consumer::ConsumerBuilder, error::Error};
 
 /// A builder for a [`Table`]. Awaiting it loads the table and [syncs](Table::sync) it, but does not wait
-/// for open transactions.
+/// for open transactions. To include the records behind them, call [`Client::wait_until_readable`](crate::Client::wait_until_readable) first.
 #[derive(Clone, Debug)]
 #[must_use = "a builder does nothing until it is awaited"]
 pub struct TableBuilder {
@@ -16,6 +17,7 @@ pub struct TableBuilder {
     topic: TopicName,
     has_all_partitions: bool,
     isolation: Isolation,
+    key: Option<Bytes>,
     limits: Limits,
 }
 
@@ -34,12 +36,17 @@ impl TableBuilder {
         let consumer =
             consumer.fail_on_missed_delete(!quorate_planted_bugs::PlantedBug::MissedDeleteUnnoticed.is_planted());
         let limits = Limits { bytes_max: 1 << 30, changes_bytes_max: 64 << 20, skips_unreadable: false };
-        Self { consumer, topic, has_all_partitions: true, isolation: Isolation::Committed, limits }
+        Self { consumer, topic, has_all_partitions: true, isolation: Isolation::Committed, key: None, limits }
     }
 
     /// Restricts the table to these partitions. Default: all, including those that are added later.
     pub fn partitions(self, partitions: Vec<PartitionIndex>) -> Self {
         Self { consumer: self.consumer.partitions(partitions), has_all_partitions: false, ..self }
+    }
+
+    /// Restricts the table to one key, in whichever partitions it is. Other keys are read, but take no memory. Default: all keys.
+    pub fn key(self, key: Option<impl AsRef<[u8]>>) -> Self {
+        Self { key: key.map(|key| Bytes::copy_from_slice(key.as_ref())), ..self }
     }
 
     /// Sets the maximum memory of the entries, as [`Table::bytes`] estimates it. A table that exceeds it stops with
@@ -82,7 +89,7 @@ impl IntoFuture for TableBuilder {
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
             let consumer = self.consumer.build().await?;
-            let table = Table::start(consumer, State::new(self.topic, self.limits), self.has_all_partitions);
+            let table = Table::start(consumer, State::new(self.topic, self.key, self.limits), self.has_all_partitions);
             table.sync_to_end(self.isolation).await?;
             Ok(table)
         })

@@ -105,7 +105,10 @@ impl Reader {
         }
     }
 
-    fn apply(&mut self, partition: PartitionIndex, records: Vec<ConsumedRecord>) -> Result<(), Error> {
+    fn apply(&mut self, partition: PartitionIndex, mut records: Vec<ConsumedRecord>) -> Result<(), Error> {
+        if let key @ Some(_) = &self.state.borrow().key {
+            records.retain(|consumed| consumed.record.key == *key);
+        }
         let Some(reloaded) = &mut self.partitions.entry(partition).or_default().reloaded else {
             self.state.send_modify(|state| records.into_iter().for_each(|record| state.apply(record)));
             return Ok(());

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use quorate_cluster_config::{PartitionIndex, TopicName};
 
 use super::{builder::Limits, changes::Subscriber, entries::Entries};
@@ -20,6 +21,8 @@ pub(super) struct Progress {
 #[derive(Debug)]
 pub(super) struct State {
     pub(super) topic: TopicName,
+    /// The only key that the table keeps, if it has a restriction.
+    pub(super) key: Option<Bytes>,
     pub(super) limits: Limits,
     pub(super) entries: Entries,
     pub(super) progress: BTreeMap<PartitionIndex, Progress>,
@@ -32,9 +35,9 @@ pub(super) struct State {
 }
 
 impl State {
-    pub(super) fn new(topic: TopicName, limits: Limits) -> Self {
+    pub(super) fn new(topic: TopicName, key: Option<Bytes>, limits: Limits) -> Self {
         let (entries, progress, subscribers) = Default::default();
-        Self { topic, limits, entries, progress, reloads: 0, retried: None, failure: None, subscribers }
+        Self { topic, key, limits, entries, progress, reloads: 0, retried: None, failure: None, subscribers }
     }
 
     pub(super) fn subscribe(&mut self, subscriber: Subscriber) {

@@ -8,6 +8,7 @@ mod builder;
 mod ending;
 mod error;
 mod handle;
+mod held_back;
 mod producer;
 
 pub(crate) use admin::not_upgraded;

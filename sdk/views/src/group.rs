@@ -108,6 +108,17 @@ pub struct GroupDeletedView {
     pub group: String,
 }
 
+/// The committed offsets of a consumer group in one topic, which were deleted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct OffsetsDeletedView {
+    /// The group.
+    pub group: String,
+    /// The topic.
+    pub topic: String,
+    /// The number of partitions that had a committed offset.
+    pub partitions: usize,
+}
+
 impl GroupSummaryView {
     /// Creates the view of a group.
     #[must_use]

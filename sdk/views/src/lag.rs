@@ -1,9 +1,9 @@
 //! The lag of consumer groups, from the offsets that nodes have reported. It needs no request per partition, so lists
-//! of groups use it. Nodes do not report the last stable offset, so the records of open transactions count.
+//! of groups use it.
 
 use std::{collections::HashMap, ops::Range};
 
-use quorate::{GroupInfo, Lag, PartitionId, PartitionInfo, ReplicaRole, TopicInfo};
+use quorate::{Client, GroupInfo, Lag, PartitionId, PartitionInfo, ReplicaRole, TopicInfo};
 
 /// The offsets that each partition holds.
 #[derive(Clone, Debug, Default)]
@@ -14,6 +14,20 @@ impl RetainedOffsets {
     pub fn of<'a>(topics: impl IntoIterator<Item = &'a TopicInfo>) -> Self {
         let partitions = topics.into_iter().flat_map(|topic| topic.partitions.iter().map(|info| (topic.id, info)));
         partitions.map(|(topic, info)| (PartitionId { topic, index: info.index }, retained(info))).collect()
+    }
+
+    /// Returns the offsets of a group's partitions, without those after their last committed record. That takes one request if the
+    /// group seems to lag.
+    pub async fn readable_by(&self, client: &Client, group: &GroupInfo) -> Self {
+        let mut readable: Self =
+            group.committed.iter().filter_map(|(id, _)| Some((*id, self.0.get(id)?.clone()))).collect();
+        let behind: Vec<_> = self.lags(group).filter(|(_, records)| *records > 0).map(|(id, _)| id).collect();
+        if !behind.is_empty() {
+            for (id, end) in client.record_ends(&behind).await.unwrap_or_default() {
+                readable.0.entry(id).and_modify(|offsets| offsets.end = end);
+            }
+        }
+        readable
     }
 
     /// Returns the number of unread records in each known partition for which the group has committed an offset.

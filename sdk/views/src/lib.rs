@@ -32,7 +32,8 @@ use quorate_cluster_config::is_control;
 pub use cluster::{ClusterView, MetadataRecoveryView};
 pub use compaction::{CompactionView, ErasureView, PassView};
 pub use group::{
-    GroupDeletedView, GroupPartitionView, GroupSummaryView, GroupView, MemberView, ResetPartitionView, ResetView,
+    GroupDeletedView, GroupPartitionView, GroupSummaryView, GroupView, MemberView, OffsetsDeletedView,
+    ResetPartitionView, ResetView,
 };
 pub use health::{ConditionView, Health, LastResort, Trouble};
 pub use lag::RetainedOffsets;

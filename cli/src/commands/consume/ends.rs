@@ -18,6 +18,8 @@ pub(super) struct Ends<'a> {
     pub(super) isolation: Isolation,
     /// The `end` of each range is the first offset that is not printed.
     pub(super) ranges: Vec<Range>,
+    /// If present, all records with these timestamps are printed, wherever they are, and no others.
+    pub(super) window: Option<std::ops::Range<i64>>,
     /// A time in the future. Its offsets can be looked up only once it has passed.
     awaited_ms: Option<i64>,
 }
@@ -31,7 +33,7 @@ impl<'a> Ends<'a> {
         isolation: Isolation,
         ranges: Vec<Range>,
     ) -> Self {
-        Self { client, topic, by, isolation, ranges, awaited_ms: None }
+        Self { client, topic, by, isolation, ranges, window: None, awaited_ms: None }
     }
 
     /// Moves the ends to a position. Only with `follow` can they lie beyond the existing records.
@@ -50,7 +52,7 @@ impl<'a> Ends<'a> {
     pub(super) async fn update(&mut self, context: &Context, polled: &[ConsumedRecord]) -> Result<(), Failure> {
         let Some(ms) = self.awaited_ms else { return Ok(()) };
         let is_late = |consumed: &&ConsumedRecord| self.by == TimeKind::Timestamp && consumed.record.timestamp_ms >= ms;
-        if let Some(late) = polled.iter().find(is_late) {
+        if let Some(late) = polled.iter().find(is_late).filter(|_| self.window.is_none()) {
             let of_partition = self.ranges.iter_mut().filter(|range| range.partition == late.partition);
             of_partition.for_each(|range| range.end = range.end.min(late.offset));
         }
@@ -66,14 +68,22 @@ impl<'a> Ends<'a> {
         self.ranges.iter().find(|range| range.partition == partition).map_or(0, |range| range.end)
     }
 
+    /// Returns true if a record is to be printed.
+    pub(super) fn include(&self, consumed: &ConsumedRecord) -> bool {
+        consumed.offset < self.of(consumed.partition)
+            && self.window.as_ref().is_none_or(|window| window.contains(&consumed.record.timestamp_ms))
+    }
+
     async fn lower_to(&mut self, until: From) -> Result<(), Failure> {
         let Self { client, topic, by, isolation, .. } = *self;
         let partitions: Vec<u32> = self.ranges.iter().map(|range| range.partition).collect();
         let positions = until.positions(client, topic, &partitions, isolation).await?;
+        let has_window = self.window.is_some();
         let offsets = stream::iter(positions).map(|(partition, position)| async move {
             match position {
                 Position::First => Ok(0),
                 Position::Offset(offset) => Ok(offset),
+                Position::AtTime { .. } if has_window => client.offset(&topic.name, partition, OffsetQuery::Last).await,
                 Position::AtTime { ms } => {
                     client.offset_by(&topic.name, partition, OffsetQuery::AtTime { ms }, by).await
                 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate::{Client, CommitMode, ErrorCode, GroupConsumer, Name, PartitionId, ServeFrom, TimeKind, TopicInfo};
 
+use super::commits;
 use super::ends::Ends;
 use super::range::From;
 use super::writer::RecordWriter;
@@ -38,6 +39,7 @@ impl GroupRead<'_> {
         client: &Client,
         writer: &mut RecordWriter,
     ) -> Result<(), Failure> {
+        context.within("fetching the offsets", commits::check(client, self.group, self.topic)).await?;
         let builder = client.group_consumer(self.group, [self.topic.name.clone()]).isolation(self.ends.isolation);
         let builder =
             builder.from(self.from.into()).seek_by(self.by).serve_from(self.serve_from).commit_mode(CommitMode::Manual);

@@ -1,18 +1,22 @@
 //! `quorate consume --key`
 
-use quorate::{Client, Isolation, KeyFollower, OffsetQuery, TimeKind, TopicInfo, TopicName, partition_of_key};
+use quorate::{Client, Isolation, KeyFollower, OffsetQuery, TimeKind, TopicInfo, partition_of_key};
 use quorate_views::readable_offset;
 
 use super::{From, RecordWriter};
 use crate::context::Context;
-use crate::error::{Failure, warn};
+use crate::error::{Failure, warn, warn_of_incomplete};
 
 /// Tells the user that a read of one key reads its whole partition.
-pub(crate) fn warn_of_scan(topic: &TopicName) {
-    warn(&format!(
-        "topic {topic} has no key index, so the key's partition under the default partitioner is scanned; `quorate topic alter {topic} --index-keys` \
-         makes this faster"
-    ));
+pub(crate) fn warn_of_scan(topic: &TopicInfo) {
+    let (name, remedy) = (&topic.name, format!("`quorate topic alter {} --index-keys`", topic.name));
+    match topic.config.partitions {
+        1 => warn(&format!("topic {name} has no key index, so it is scanned; {remedy} makes this faster")),
+        _ => warn_of_incomplete(&format!(
+            "topic {name} has no key index, so only the key's partition under the default partitioner is scanned; search all with \
+             `quorate table {name} KEY`, or run {remedy}"
+        )),
+    }
 }
 
 /// Returns a reader of the key at a position.
@@ -44,7 +48,7 @@ pub(super) async fn open(
         }
     };
     if !context.within("fetching the topic", client.topic_options(topic)).await?.has_key_index() {
-        warn_of_scan(&topic.name);
+        warn_of_scan(topic);
     }
     Ok(client.key(&topic.name, key).follow(offset))
 }
@@ -52,14 +56,16 @@ pub(super) async fn open(
 /// Prints the records of the key, up to `--count`.
 pub(super) async fn print(mut records: KeyFollower, writer: &mut RecordWriter, follow: bool) -> Result<(), Failure> {
     while !writer.is_full() {
-        let record = match records.try_next().await? {
-            Some(record) => record,
-            None if follow => {
+        let mut next =
+            std::pin::pin!(async { if follow { records.next().await.map(Some) } else { records.try_next().await } });
+        let next = match futures::poll!(&mut next) {
+            std::task::Poll::Ready(next) => next,
+            std::task::Poll::Pending => {
                 writer.flush()?;
-                records.next().await?
+                next.await
             }
-            None => break,
         };
+        let Some(record) = next? else { break };
         writer.write(&record)?;
     }
     Ok(())

@@ -1,5 +1,6 @@
 //! `quorate consume`
 
+mod commits;
 mod ends;
 mod group;
 mod key;
@@ -22,7 +23,7 @@ pub(crate) use self::writer::{NULL, RecordWriter};
 use crate::args::TopicArg;
 use crate::closed_pipe;
 use crate::context::Context;
-use crate::error::{Failure, warn};
+use crate::error::{Failure, warn, warn_of_incomplete};
 use crate::format::RecordFormat;
 use crate::moment::{self, ByArg};
 
@@ -37,7 +38,8 @@ to each partition.
 {times}
 
 --until takes the same positions as --from, and stops before the record at that position. If it lies beyond the \
-existing records, consume stops after them or, with --follow, waits until it is reached.
+existing records, consume stops after them or, with --follow, waits until it is reached. Timestamps may be out of \
+order, so with --until TIME --by timestamp, consume reads to the end and prints the records whose timestamps are in the range.
 
 Without --count or --follow, consume stops at the ends it saw at startup. --count stops after that many \
 records, and waits if there are fewer. --follow waits for new records until Ctrl-C, and includes partitions added \
@@ -50,8 +52,8 @@ or --follow, consume stops once the group has read all records that existed at s
 With --key, only the committed records of that key are printed. Without --follow, consume stops after the last one, \
 even if --count is larger. In a topic without --index-keys, the key's whole partition is read.
 
---format accepts the placeholders of kcat and rpk: %t topic, %p partition, %o offset, %k key, %v value, %d timestamp \
-in ms, %h headers, %% a percent sign, and the escapes \\n \\r \\t \\0 \\\\ \\xHH. No newline is added, so end the \
+--format accepts the placeholders %t topic, %p partition, %o offset, %k key, %v or %s value, %d or %T timestamp in ms, \
+%h headers, %K and %S the sizes of key and value (-1 for none), %% a percent sign, and the escapes \\n \\r \\t \\0 \\\\ \\xHH. No newline is added, so end the \
 format with \\n. `json` prints one object per line; a key or value that is not UTF-8 appears as key_base64 or \
 value_base64. Without --format, only values are printed, one per line.
 
@@ -144,9 +146,18 @@ pub(crate) async fn run(context: &Context, args: ConsumeArgs) -> Result<(), Fail
         warn(&format!("{ahead}: no existing records will be read"));
     }
     if let Some(held_back) = range::held_back(topic, &ranges).filter(|_| !args.follow && args.count.is_none()) {
-        warn(&held_back);
+        warn_of_incomplete(&held_back);
     }
     let mut ends = Ends::new(&client, &info, by, isolation, ranges);
+    if let (Some(From::AtTime(until)), TimeKind::Timestamp) = (args.until, by) {
+        match (&args.group, args.from) {
+            (Some(_), _) => warn_of_incomplete(
+                "a group stops at the first timestamp after --until, although earlier ones may follow; omit --group to get all",
+            ),
+            (None, From::AtTime(from)) => ends.window = Some(from..until),
+            (None, _) => ends.window = Some(i64::MIN..until),
+        }
+    }
     if let Some(until) = args.until {
         context.within("fetching the offsets", ends.move_to(until, args.follow)).await?;
     }
@@ -290,7 +301,7 @@ async fn read_until_end(
         }
         ends.update(context, &records).await?;
         for record in records {
-            if !writer.is_full() && record.offset < ends.of(record.partition) {
+            if !writer.is_full() && ends.include(&record) {
                 writer.write(&record)?;
             }
         }

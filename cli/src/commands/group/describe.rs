@@ -17,9 +17,10 @@ const LAG_SHARE: f64 = 0.8;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The lag of a partition is the number of records between the group's committed offset and the end of the partition; \
-BEHIND is the time since the first of these records arrived, regardless of its timestamp. Deleted records do not \
-count, except those that compaction has removed. Aborted records and the ends of transactions count, too. A * marks a member that has not yet released a revoked partition.
+The lag of a partition is the number of retained records after the group's committed offset; BEHIND is the time since the first of \
+them arrived, regardless of its timestamp. The lag is 0 exactly if the group has nothing to read. Otherwise it includes the gaps that \
+compaction and transactions have left. It is unknown if the partition has no leader, or ends before the committed offset. A * marks a \
+member that has not yet released a revoked partition.
 
 Examples:
   quorate group describe billing

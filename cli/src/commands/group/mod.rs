@@ -34,7 +34,7 @@ pub(crate) enum GroupCommand {
     Describe(describe::DescribeArgs),
     /// Reset a group's committed offsets
     Reset(reset::ResetArgs),
-    /// Delete a group and its committed offsets
+    /// Delete a group, or its committed offsets in one topic
     Delete(delete::DeleteArgs),
 }
 

@@ -12,14 +12,12 @@ use crate::error::{Failure, note, warn};
 use crate::interrupt::interrupted;
 use crate::output::{Format, View, shell_quoted};
 
-/// The prefix of generated transactional ids. Permissions name it, so it must not change.
-const ID_PREFIX: &str = "quorate-cli-";
 /// The time to wait for a signal at the end of the input. Ctrl-C also ends the command that writes to the pipe, and the
 /// end of its incomplete output may be noticed first.
 const SIGNAL_DELAY: Duration = Duration::from_millis(50);
 
 pub(super) async fn run(context: &Context, args: &ProduceArgs, input: Input) -> Result<(), Failure> {
-    let generated = || format!("{ID_PREFIX}{:016x}", rand::random::<u64>());
+    let generated = || format!("{}{:016x}", quorate::TransactionalId::CLI_PREFIX, rand::random::<u64>());
     let id = args.transactional_id.as_ref().map_or_else(generated, |id| id.as_str().to_owned());
     let client = context.connect().await?;
     let topic = context.within("fetching the topic", client.topic(&args.topic.topic)).await?;
@@ -34,7 +32,7 @@ pub(super) async fn run(context: &Context, args: &ProduceArgs, input: Input) -> 
         .delivery_timeout(context.timeout())
         .build();
     let mut producer = context.within("setting up the producer", building).await?;
-    let mut records = Records::new(input, args, quorate::record_bytes_max(&options));
+    let mut records = Records::new(input, args, &options, quorate::record_bytes_max(&options));
     let (began, mut transaction) = (Instant::now(), producer.begin());
     let fed = tokio::select! {
         biased;

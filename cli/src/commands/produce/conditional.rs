@@ -18,7 +18,7 @@ pub(super) async fn run(context: &Context, args: &ProduceArgs, input: Input) -> 
     let client = context.connect().await?;
     let topic = context.within("fetching the topic", client.topic(&args.topic.topic)).await?;
     let options = context.within("fetching the topic", client.topic_options(&topic)).await?;
-    let mut input = Records::new(input, args, quorate::record_bytes_max(&options));
+    let mut input = Records::new(input, args, &options, quorate::record_bytes_max(&options));
     let (mut records, mut size) = (Vec::new(), 0);
     while let Some(parsed) = input.next().await? {
         let headers =

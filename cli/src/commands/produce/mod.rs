@@ -47,8 +47,8 @@ Input that looks like a JSON dump, a JSON array or JSON that spans lines is stor
 that --format lines turns off.
 
 With --format json, each line is an object as printed by `quorate consume TOPIC --format json`. Its key, value, \
-headers, timestamp and partition are kept; only the value is required. --partition overrides the partition, and --header adds \
-headers. Blank lines are skipped and do not count toward N below, so remove them before you resume with `tail`.
+headers, timestamp and partition are kept; only the value is required. --partition overrides the partition, as does the key \
+in a topic with a key index, and --header adds headers. Blank lines are skipped and do not count toward N below, so remove them before you resume with `tail`.
 
 With --tombstone, each line is a key, and its record has no value. Such a record, a tombstone, deletes the key from a \
 compacted topic. It must go to the partition that has the key: give --partition if the key's producer hashes keys \
@@ -216,9 +216,11 @@ pub(crate) async fn run(context: &Context, args: ProduceArgs) -> Result<(), Fail
     }
     let client = context.connect().await?;
     let producer = build(context, &client, &args).await?;
+    let options = async { client.topic_options(&client.topic(&args.topic.topic).await?).await };
+    let options = context.within("fetching the topic", options).await?;
     let (began, began_at) = (Instant::now(), SystemTime::now());
     let (sender, mut acknowledged) = tracker::start();
-    let mut records = Records::new(input, &args, producer.record_bytes_max());
+    let mut records = Records::new(input, &args, &options, producer.record_bytes_max());
     let meter = Meter::start(context.format, acknowledged.progress());
     let mut is_interrupted = false;
     let fed = tokio::select! {

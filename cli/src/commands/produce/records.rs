@@ -3,7 +3,7 @@
 use std::os::unix::ffi::OsStrExt;
 
 use bytes::Bytes;
-use quorate::ProducerRecord;
+use quorate::{ProducerRecord, TopicOptions};
 
 use super::ProduceArgs;
 use super::input::Input;
@@ -19,14 +19,17 @@ pub(super) struct Records {
     /// The key of all records.
     key: Option<Bytes>,
     record_bytes_max: usize,
+    /// True if a key decides the partition, whichever one the input names.
+    places_by_key: bool,
     is_ended: bool,
 }
 
 impl Records {
-    pub(super) fn new(input: Input, args: &ProduceArgs, record_bytes_max: usize) -> Self {
+    pub(super) fn new(input: Input, args: &ProduceArgs, options: &TopicOptions, record_bytes_max: usize) -> Self {
+        let places_by_key = options.has_key_index() && args.partition.is_none();
         let (parser, key) = (args.parser(), args.key.as_ref().map(|key| Bytes::copy_from_slice(key.as_bytes())));
         let lines = LineSplitter::new(parser.line_bytes_max(record_bytes_max));
-        Self { input, lines, parser, key, record_bytes_max, is_ended: false }
+        Self { input, lines, parser, key, record_bytes_max, places_by_key, is_ended: false }
     }
 
     /// Returns the next record, or `None` at the end of the input.
@@ -54,6 +57,7 @@ impl Records {
                     {
                         return Err(self.invalid("the record has another key than --key, remove one of them"));
                     }
+                    parsed.partition.take_if(|_| self.places_by_key && parsed.record.key.is_some());
                     return Ok(Some(parsed));
                 }
                 Err(why) => return Err(self.invalid(&format!("{why}, correct the line or omit --format json"))),

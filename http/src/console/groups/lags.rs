@@ -1,6 +1,6 @@
 //! A per-user cache of consumer group lag, for group lists.
 //!
-//! A refresh costs one request per group, so a user's pages share the result and it is refreshed only on demand. It
+//! A refresh costs up to two requests per group, so a user's pages share the result and it is refreshed only on demand. It
 //! uses the end offsets that nodes last reported; the page of a single group queries the leaders instead.
 
 use std::{
@@ -128,7 +128,8 @@ async fn look(shared: &Shared, caller: &Caller) -> Result<Vec<Group>, Problem> {
     let retained = &RetainedOffsets::of(seen.topics.iter());
     let groups = stream::iter(groups.into_iter().enumerate()).map(|(number, summary)| async move {
         let group = if number < GROUPS_MAX { client.group(&summary.name).await.ok() } else { None };
-        Group { behind: group.and_then(|group| behind(&group, retained)), summary }
+        let Some(group) = group else { return Group { behind: None, summary } };
+        Group { behind: behind(&group, &retained.readable_by(client, &group).await), summary }
     });
     Ok(groups.buffered(AT_ONCE).collect().await)
 }

@@ -9,6 +9,7 @@ use axum::{
 };
 use maud::{Markup, html};
 use quorate::{PartitionIndex, TimeKind, TopicInfo, TopicName, TopicRight, Unreadable};
+use quorate_views::open_transactions;
 
 use super::{
     cursor::Cursor,
@@ -36,6 +37,8 @@ use crate::{
 
 /// The maximum time that a search waits for a slot.
 const TURN_TIME: Duration = Duration::from_secs(10);
+/// The timeout for finding the open transactions.
+const TRANSACTIONS_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of unavailable partitions, or ranges of unreadable records, that are listed.
 const NAMED_MAX: usize = 10;
 
@@ -82,7 +85,14 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
     };
     let begin = begin(fields)?;
     let is_first_page = begin == Begin::Search;
-    let plan = Plan::new(&caller.client, topic, &search, in_all, by, begin).await?;
+    let (plan, mut open) = tokio::join!(
+        Plan::new(&caller.client, topic, &search, in_all, by, begin),
+        open_transactions(&caller.client, topic, &topic.partitions, TRANSACTIONS_TIMEOUT)
+    );
+    let plan = plan?;
+    open.retain(|open| {
+        open.first_offset <= open.last_stable_offset && plan.lanes.iter().any(|lane| lane.partition == open.partition)
+    });
     let older = if plan.walk == Walk::Forward { plan.older(topic) } else { None };
     let Plan { walk, wanted, lanes, before } = plan;
     let budget = &shared.read_bytes;
@@ -108,6 +118,13 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
         @if let Search::Offset { offset, .. } = search {
             @if is_first_page && !is_one_place && is_removed(offset, &found) {
                 p.note { "The record at offset " (number(offset)) " was removed by compaction, was aborted, or is the end of a transaction." }
+            }
+        }
+        @if let Some(first) = open.first() {
+            p.note {
+                "An open transaction holds back partition " (first.partition) " from offset " (number(first.last_stable_offset))
+                @if open.len() > 1 { " and " (count(open.len() as u64 - 1, "other partition")) }
+                ". Later records are not shown until it has ended."
             }
         }
         (troubles(&found.troubles))

@@ -20,6 +20,9 @@ use crate::{
 
 pub use quorate_raft::{EpochEnd, ProducerStatus};
 
+/// The size of each read of a lookup that crosses a gap.
+const GAP_READ_BYTES: usize = 64 << 10;
+
 /// Finds a record by its timestamp.
 pub async fn record_at(
     member: &Member,
@@ -92,7 +95,7 @@ pub async fn offset_at_timestamp(
     Ok(found.map_or(end, |record| OffsetsResponse { offset: record.offset }))
 }
 
-/// Looks up the time at which the leader received a record. Returns `None` if the record is not committed.
+/// Looks up the time at which the leader received the first record from an offset on. Returns `None` if there is none.
 pub async fn arrival_time(
     member: &Member,
     ArrivalRequest { topic, partition, offset }: ArrivalRequest,
@@ -101,7 +104,16 @@ pub async fn arrival_time(
     let id = PartitionId { topic, index: partition };
     let replica = find(member, id)?;
     replica.check_leader().map_err(|error| errors::of_proposal(id, &error))?;
-    let read = async { Ok(replica.read(offset.max(replica.log_start_offset()), 1).await?) };
+    let read = async {
+        let first = offset.max(replica.log_start_offset());
+        // A marker or an aborted batch may be much older than the next record.
+        let mut fetched = replica.read_committed(first, 1).await?;
+        while let Some(gap) = fetched.compacted.filter(|_| fetched.frames.is_empty()) {
+            tokio::task::consume_budget().await;
+            fetched = replica.read_committed(gap.end, GAP_READ_BYTES).await?;
+        }
+        Ok(if fetched.frames.is_empty() { replica.read(first, 1).await? } else { fetched.frames })
+    };
     Ok(with_deadline(id, read, deadline).await?.first().map(|frame| frame.leader_time_ms))
 }
 

@@ -3,7 +3,10 @@
 //! [`PartitionReader`] decides which replica may serve a read and which records are visible. A protocol decides only
 //! how its fetches wait for records.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::{
@@ -20,7 +23,7 @@ use quorate_protocol::{
     APPEND_TIMES_SINCE, ApiError, CompactedRange, ErrorCode, Isolation, ServeFrom, TRANSACTIONS_SINCE,
 };
 use quorate_raft::{FetchError, Fetched, PartitionReplica, ProposeError};
-use quorate_record::{BatchHeader, UNPROTECTED_SIZE, filler, is_transactional, stamp, without_log_append_time};
+use quorate_record::{BatchHeader, UNPROTECTED_SIZE, filler, is_transactional, without_log_append_time};
 use tokio::time::Instant;
 
 use crate::{
@@ -42,6 +45,7 @@ pub type Delay = Shared<BoxFuture<'static, Result<(), ApiError>>>;
 /// responds.
 #[derive(Debug)]
 pub struct PartitionReader {
+    member: Weak<Member>,
     replica: Arc<PartitionReplica>,
     id: PartitionId,
     offset: u64,
@@ -63,6 +67,8 @@ pub enum Gaps {
     Reported,
     /// It skips to the next batch, as Kafka clients do. After the last one, it gets a [`filler`].
     Filled,
+    /// The same, but it delivers markers as records, unless they are at the start of a response and before its position.
+    FilledBehind,
 }
 
 /// Record batches in their wire format, with offsets and leader epochs filled in.
@@ -93,9 +99,19 @@ impl PartitionReader {
     ///
     /// # Errors
     /// If the partition does not exist, or has no running replica here.
-    pub fn open(member: &Member, id: PartitionId, offset: u64, serve_from: ServeFrom) -> Result<Self, ApiError> {
+    pub fn open(member: &Arc<Member>, id: PartitionId, offset: u64, serve_from: ServeFrom) -> Result<Self, ApiError> {
         let (replica, gaps, isolation) = (find(member, id)?, Gaps::Filled, Isolation::Committed);
-        Ok(Self { replica, id, offset, serve_from, has_append_times: true, gaps, isolation, has_transactions: true })
+        Ok(Self {
+            member: Arc::downgrade(member),
+            replica,
+            id,
+            offset,
+            serve_from,
+            has_append_times: true,
+            gaps,
+            isolation,
+            has_transactions: true,
+        })
     }
 
     /// Selects the records of transactions that are visible. The default is those of committed ones.
@@ -175,7 +191,11 @@ impl PartitionReader {
     pub fn check(&self) -> Result<(), ApiError> {
         match (self.replica.check_leader(), self.serve_from) {
             (Ok(()), _) | (Err(ProposeError::NotLeader { .. }), ServeFrom::AnyReplica) => {}
-            (Err(error), _) => return Err(errors::of_proposal(self.id, &error)),
+            (Err(error), _) => {
+                // A deletion or a move during the wait stops the replica, which is not a failure of its disk.
+                self.member.upgrade().map(|member| find(&member, self.id)).transpose()?;
+                return Err(errors::of_proposal(self.id, &error));
+            }
         }
         let (offset, log_start) = (self.offset, self.log_start_offset());
         if offset < log_start {
@@ -250,20 +270,20 @@ impl PartitionReader {
             }
             #[cfg(feature = "planted-bugs")]
             (Some(_), Gaps::Filled) if quorate_planted_bugs::PlantedBug::NoFiller.is_planted() => {}
-            (Some(range), Gaps::Filled) => filled = Some(range.end).filter(|end| *end > last_end),
+            (Some(_), Gaps::FilledBehind) if !frames.is_empty() => {}
+            (Some(range), Gaps::Filled | Gaps::FilledBehind) => filled = Some(range.end).filter(|end| *end > last_end),
         }
         // A client that asks for more bytes than a filler has need not wait for them.
         let is_cut = match frames.last() {
             Some(last) => filled.unwrap_or(last.next_offset) < visible_end,
             None => filled.is_some() || offset < visible_end,
         };
-        let mut batches = self.visible_batches(frames);
-        if let Some(last) = filled.map(|end| end.cast_signed() - 1) {
-            // franz-go orders the positions that it commits by their epochs first.
-            let filler = filler(last);
-            batches.push((stamp(&filler, last, end_epoch.unwrap_or(-1)), filler.slice(UNPROTECTED_SIZE..)));
+        let mut parts = parts(self.visible_batches(frames));
+        if let Some(end) = filled {
+            let after_marker = if self.gaps == Gaps::Filled { end } else { offset };
+            parts.push(filler(after_marker.cast_signed() - 1, end.cast_signed() - 1, end_epoch.unwrap_or(-1)));
         }
-        Ok(Batches { parts: parts(batches), is_cut, compacted: reported })
+        Ok(Batches { parts, is_cut, compacted: reported })
     }
 
     /// Keeps the batches before the first one of a transaction, if the client cannot read that. Returns true if there is one.

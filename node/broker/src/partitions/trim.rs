@@ -16,16 +16,26 @@ use crate::{
 /// The time for which a trim waits for the newest metadata.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The unprotected topics that a request may trim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trimmable {
+    /// All of them.
+    All,
+    /// Those whose cleanup policy includes `delete`. Kafka's tools rely on this to spare the current values of compacted topics.
+    WithRetention,
+}
+
 /// Deletes the records before an offset, and records that in the audit log.
 pub async fn trim(
     member: &Arc<Member>,
     access: &Access,
     request: TrimRequest,
+    trimmable: Trimmable,
     deadline: Instant,
 ) -> Result<TrimResponse, ApiError> {
     let id = PartitionId { topic: request.topic, index: request.partition };
     let audit = PendingAudit::new(|outcome| access.audit_trim(&member.metadata.state(), id, request.before, outcome));
-    let trimmed = trim_partition(member, id, request.before, deadline).await;
+    let trimmed = trim_partition(member, id, request.before, trimmable, deadline).await;
     audit.finish(access::outcome(&trimmed));
     trimmed
 }
@@ -34,6 +44,7 @@ async fn trim_partition(
     member: &Arc<Member>,
     id: PartitionId,
     before: u64,
+    trimmable: Trimmable,
     deadline: Instant,
 ) -> Result<TrimResponse, ApiError> {
     let replica = find_to_change(member, id)?;
@@ -49,6 +60,12 @@ async fn trim_partition(
     if let Some(topic) = state.topic(id.topic) {
         let checked = state.topic_options(id.topic).check_unprotected(&topic.name, "trim it");
         checked.map_err(|message| ApiError::new(ErrorCode::InvalidRequest, message))?;
+    }
+    if trimmable == Trimmable::WithRetention && !state.topic_options(id.topic).has_retention() {
+        return Err(ApiError::new(
+            ErrorCode::InvalidRequest,
+            "the cleanup policy of the topic does not include delete",
+        ));
     }
     let mut end = replica.high_watermark();
     if before > end {

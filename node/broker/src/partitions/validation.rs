@@ -250,7 +250,7 @@ impl Records {
                 let shown = visible_bytes(&key[..key.len().min(SHOWN_KEY_BYTES_MAX)], "");
                 misplaced = Some(format!(
                     "the record batch was rejected: the key \"{}\" belongs to partition {home}, not {partition}, and the topic \
-                     has a key index; let the default partitioner choose, which in librdkafka is partitioner=murmur2_random",
+                     has a key index; omit the partition, and use the default partitioner, which in librdkafka is partitioner=murmur2_random",
                     String::from_utf8_lossy(&shown)
                 ));
             }

@@ -6,7 +6,12 @@ mod incarnations;
 mod lane;
 
 pub use client_services::ClientServices;
-use std::{collections::BTreeMap, fmt::Debug, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Debug,
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -330,6 +335,11 @@ impl PeerApi for PeerServer {
 
     async fn archive_call(self, _: Context, request: Bytes) -> Result<Bytes, PeerFailure> {
         self.clients.archive_call(self.member()?, request).await
+    }
+
+    async fn record_ends(self, _: Context, partitions: BTreeSet<PartitionId>) -> BTreeMap<PartitionId, u64> {
+        let Ok(member) = self.member() else { return BTreeMap::new() };
+        Box::pin(member.own_record_ends(&partitions)).await
     }
 
     async fn stable_ends(self, _: Context) -> Vec<(PartitionId, u64)> {

@@ -1,6 +1,10 @@
 //! The tarpc service between nodes, which covers every request except AppendEntries.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
 use quorate_cluster_config::{Address, ClusterId, Name, NodeId, NodeKey, PartitionId, ReplicaId};
@@ -322,6 +326,8 @@ pub(crate) trait PeerApi {
     /// Since version 17: replaces a damaged node by a new one with the same key. Also returns the keys of all nodes. A repeated request
     /// returns the same IDs, and one that was rejected may succeed later.
     async fn rejoin(request: Rejoin) -> Result<(Joined, PeersRow), PeerFailure>;
+    /// Since version 17: returns the offsets at which the committed records end on the node's replicas of these partitions.
+    async fn record_ends(partitions: BTreeSet<PartitionId>) -> BTreeMap<PartitionId, u64>;
 }
 
 impl Carrier for PeerApiRequest {

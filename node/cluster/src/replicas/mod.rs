@@ -7,5 +7,6 @@ pub(crate) mod maintenance;
 pub(crate) mod open_transactions;
 pub(crate) mod orphan_learners;
 pub(crate) mod reconciler;
+mod record_ends;
 pub(crate) mod restarts;
 pub(crate) mod tombstones;

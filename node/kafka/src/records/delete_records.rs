@@ -13,7 +13,10 @@ use quorate_kafka_protocol::{
 };
 use quorate_node_broker::{
     access::Access,
-    partitions::{lookups, trim},
+    partitions::{
+        lookups,
+        trim::{self, Trimmable},
+    },
 };
 use quorate_node_cluster::Member;
 use quorate_protocol::{OffsetQuery, OffsetsRequest, TrimRequest};
@@ -84,10 +87,6 @@ async fn delete(
     deadline: Instant,
 ) -> Result<u64, KafkaError> {
     let (topic, partition) = (topic?, names::partition(requested.partition_index)?);
-    if !member.metadata.state().topic_options(topic).has_retention() {
-        // The old records of a compacted topic are the current values of their keys.
-        return Err(ErrorCode::POLICY_VIOLATION.into());
-    }
     let before = match requested.offset {
         HIGH_WATERMARK => {
             let last = OffsetsRequest { topic, partition, query: OffsetQuery::Last };
@@ -96,6 +95,9 @@ async fn delete(
         offset => u64::try_from(offset).map_err(|_| ErrorCode::OFFSET_OUT_OF_RANGE)?,
     };
     let request = TrimRequest { topic, partition, before };
-    let trimmed = trim::trim(member, access, request, deadline).await;
-    Ok(trimmed.map_err(|error| KafkaError::of_deletion(error, &member.metadata.state(), topic))?.log_start_offset)
+    match trim::trim(member, access, request, Trimmable::WithRetention, deadline).await.map_err(KafkaError::from) {
+        Ok(trimmed) => Ok(trimmed.log_start_offset),
+        Err(error) if error.code == ErrorCode::INVALID_REQUEST => Err(ErrorCode::POLICY_VIOLATION.into()),
+        Err(error) => Err(error),
+    }
 }

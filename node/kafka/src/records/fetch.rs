@@ -17,7 +17,7 @@ use quorate_kafka_protocol::{
 use quorate_metadata::MetadataState;
 use quorate_node_broker::partitions::{
     racks::{LocalFollower, RackView},
-    read::{Batches, Delay, PartitionReader},
+    read::{Batches, Delay, Gaps, PartitionReader},
     read_many::{ReadTotals, Readable, fill},
 };
 use quorate_node_cluster::{Member, budget::ClientBudget};
@@ -50,6 +50,8 @@ const REREAD_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The first version whose response can include partition leaders and their addresses.
 const LEADER_HINTS_SINCE: i16 = 16;
+/// The first version whose clients all know transaction markers. kafka-python 2.0 uses the one before it.
+const MARKERS_SINCE: i16 = 5;
 
 /// One partition of a fetch.
 struct PartitionFetch {
@@ -80,7 +82,8 @@ pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Fram
     let (current, budget) = (session.fetch_session.lock().take(), session.client.fetch_session_budget());
     let mut response = match FetchSession::expand(current, &mut request, header.version, &budget) {
         Ok(mut fetch_session) => {
-            let mut response = handle(session, member, request).await;
+            let gaps = if header.version < MARKERS_SINCE { Gaps::FilledBehind } else { Gaps::Filled };
+            let mut response = handle(session, member, request, gaps).await;
             fetch_session.iter_mut().for_each(|fetch_session| fetch_session.reduce(&mut response));
             *session.fetch_session.lock() = fetch_session;
             response
@@ -121,7 +124,7 @@ fn add_leader_hints(session: &Session, response: &mut FetchResponse) {
 }
 
 /// Returns the response once `min_bytes` are available or `max_wait_ms` has elapsed.
-async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest) -> FetchResponse {
+async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest, gaps: Gaps) -> FetchResponse {
     let (budget, names, turn) = (&session.client.fetch_budget(), &session.names, session.next_fetch());
     let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let until = Instant::now() + max_wait.min(limits::FETCH_WAIT_MAX);
@@ -146,10 +149,10 @@ async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest) 
                 found.and_then(|id| seen.add(id, requested.partition)),
                 requested,
                 rack.as_ref(),
-                isolation,
+                (isolation, gaps),
             ));
         }
-        topics.push((topic.topic, topic.topic_id, topic.partitions.len(), found.ok()));
+        topics.push((topic.topic, topic.topic_id, topic.partitions.len()));
     }
     drop::<Arc<MetadataState>>(state);
     drop(rack);
@@ -177,17 +180,10 @@ async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest) 
         wait(found, changed(&session.client.parking_budget(), &fetches), until).await;
     }
     let mut fetches = fetches.into_iter().map(|partition| partition.into_response(isolation));
-    let state = member.metadata.state();
-    let responses = topics.into_iter().map(|(topic, topic_id, count, id)| {
-        let mut partitions: Vec<_> = fetches.by_ref().take(count).collect();
-        // A deletion during the wait stops the replicas, which is not a failure of their disks.
-        let is_stopped =
-            |partition: &&mut FetchResponsePartition| partition.error_code == ErrorCode::KAFKA_STORAGE_ERROR;
-        for partition in partitions.iter_mut().filter(is_stopped).filter(|_| id.is_some_and(|id| state.was_deleted(id)))
-        {
-            partition.error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
-        }
-        FetchResponseTopic { topic, topic_id, partitions }
+    let responses = topics.into_iter().map(|(topic, topic_id, count)| FetchResponseTopic {
+        topic,
+        topic_id,
+        partitions: fetches.by_ref().take(count).collect(),
     });
     FetchResponse { responses: responses.collect(), ..FetchResponse::default() }
 }
@@ -216,11 +212,11 @@ async fn changed(budget: &ClientBudget, fetches: &[PartitionFetch]) {
 
 impl PartitionFetch {
     fn new(
-        member: &Member,
+        member: &Arc<Member>,
         topic: Result<TopicId, ErrorCode>,
         requested: &FetchRequestPartition,
         rack: Option<&RackView>,
-        isolation: Isolation,
+        (isolation, gaps): (Isolation, Gaps),
     ) -> Self {
         let offset = u64::try_from(requested.fetch_offset).map_err(|_| ErrorCode::OFFSET_OUT_OF_RANGE);
         let id = topic.and_then(|topic| Ok(PartitionId { topic, index: names::partition(requested.partition)? }));
@@ -238,7 +234,7 @@ impl PartitionFetch {
             offset: offset.unwrap_or(0),
             leader_epoch: requested.current_leader_epoch,
             bytes_max: usize::try_from(requested.partition_max_bytes).unwrap_or(0).clamp(1, limits::FETCH_BYTES_MAX),
-            reader: reader().map(|reader: PartitionReader| reader.with_isolation(isolation)),
+            reader: reader().map(|reader: PartitionReader| reader.with_isolation(isolation).with_gaps(gaps)),
             visible_end: 0,
             delay: None,
             records: Vec::new(),

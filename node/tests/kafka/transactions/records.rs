@@ -6,7 +6,7 @@ use quorate_kafka_protocol::{
         FetchResponse, ListOffsetsRequest, ListOffsetsRequestPartition, ListOffsetsRequestTopic, ProduceRequest,
     },
 };
-use quorate_record::{BatchBuilder, Compression, ProducerStamp, Record, UNPROTECTED_SIZE, filler, stamp};
+use quorate_record::{BatchBuilder, Compression, ProducerStamp, Record, filler};
 
 use super::producer::{COMMITTED, ID, OK, OLDEST, Producer, TOPIC, UNCOMMITTED, V1, V2, fetching, read, start};
 use crate::client::{Client, FETCH, PATIENCE, PRODUCE, batch, eventually, fetch, leader_epoch, produce, records};
@@ -164,6 +164,6 @@ async fn the_batch_that_stands_for_a_marker_has_its_leader_epoch() {
         client.fetch(&fetch(TOPIC, [(0, offset)], PATIENCE)).await.remove(0).records.unwrap().into_bytes()
     };
     let (record, marker) = (from(0).await, from(1).await);
-    assert_eq!(marker[..UNPROTECTED_SIZE], stamp(&filler(1), 1, leader_epoch(&record)));
+    assert_eq!(marker, filler(1, 1, leader_epoch(&record)));
     server.stop().await;
 }

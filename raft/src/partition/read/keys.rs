@@ -7,7 +7,7 @@ use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
 use quorate_key_index::{KeyHash, KeyIndex, Row, Search};
-use quorate_log_engine::Frame;
+use quorate_log_engine::{Frame, FrameKind};
 use quorate_record::retain_records;
 
 use crate::{
@@ -41,6 +41,8 @@ pub struct KeyQuery {
     pub only_last: bool,
     /// False if the caller knows the key's last offset before `from`, so that no file is searched for it.
     pub needs_last_offset: bool,
+    /// False if the caller does not need [`KeyRecords::is_held_back`].
+    pub needs_held_back: bool,
     /// The size after which no further batch is added.
     pub bytes_max: usize,
 }
@@ -54,6 +56,8 @@ pub struct KeyRecords {
     pub next_offset: u64,
     /// True if no visible record of the key follows.
     pub is_complete: bool,
+    /// True if the read has ended at a record of an open transaction, and a committed record of the key follows that.
+    pub is_held_back: bool,
     /// The offset of the key's last visible record, if it has one. Always `None` without an index.
     pub last_offset: Option<u64>,
 }
@@ -69,7 +73,8 @@ pub(in crate::partition) enum Found {
     Visible(Frame),
     /// A batch with these offsets, of an aborted transaction.
     Aborted(Range<u64>),
-    Open,
+    /// The same, of an open one.
+    Open(Range<u64>),
     Removed,
 }
 
@@ -99,25 +104,48 @@ impl PartitionReplica {
         }
     }
 
-    /// Reads committed records of a key without an index, up to the last stable offset.
+    /// Reads committed records of a key without an index.
     ///
     /// # Errors
     /// If the log cannot be read.
     pub async fn scan_key(&self, query: &KeyQuery) -> Result<KeyRecords, FetchError> {
-        let (mut read, mut read_bytes) = (KeyRecords { next_offset: query.from, ..KeyRecords::default() }, 0);
+        let mut attempts = self.attempts();
         loop {
-            let from = read.next_offset.max(self.log_start_offset());
-            read.is_complete = from >= self.stable_end();
-            if read.is_complete || read_bytes >= READ_BYTES_MAX || read.size() >= query.bytes_max {
+            let read = self.scan_key_at(&attempts.committed, query).await;
+            if !attempts.should_retry(&read) {
+                return read;
+            }
+        }
+    }
+
+    async fn scan_key_at(&self, committed: &Committed, query: &KeyQuery) -> Result<KeyRecords, FetchError> {
+        let (mut read, mut read_bytes) = (KeyRecords { next_offset: query.from, ..KeyRecords::default() }, 0);
+        let (mut from, mut first_open) = (query.from.max(committed.log_start_offset), None);
+        let step_bytes = SCAN_BYTES.min(query.bytes_max.max(BATCH_BYTES_MIN));
+        while from < committed.high_watermark && !read.is_held_back && (first_open.is_none() || query.needs_held_back) {
+            if first_open.is_none() && (read_bytes >= READ_BYTES_MAX || read.size() >= query.bytes_max) {
                 return Ok(read);
             }
-            let step_bytes = SCAN_BYTES.min(query.bytes_max.max(BATCH_BYTES_MIN));
-            let Fetched { frames, compacted, .. } = self.read_committed(from, step_bytes).await?;
+            let Fetched { mut frames, compacted, .. } = self.read_at(committed, from, step_bytes).await?;
             let end = compacted.map(|range| range.end).or(frames.last().map(|last| last.next_offset));
-            read.next_offset = end.ok_or(FetchError::Missing(from))?;
-            read_bytes += step_bytes;
-            read.batches.extend(self.select(frames, &query.key, from..u64::MAX).await?.0);
+            let (end, aborted) =
+                (end.ok_or(FetchError::Missing(from))?, self.aborted_among(committed, &frames, from).await?);
+            frames.retain(|frame| frame.kind != FrameKind::Marker && !aborted.contain(frame));
+            while let Some(first) = frames.first() {
+                let (is_open, start) =
+                    (committed.is_open(first), first.stamp.map_or(from, |stamp| stamp.base_offset.max(from)));
+                let count = frames.iter().take_while(|frame| committed.is_open(frame) == is_open).count();
+                let alike = frames.drain(..count).collect();
+                match self.select(alike, &query.key, from..u64::MAX).await? {
+                    (_, None) => {}
+                    _ if is_open => first_open = first_open.or(Some(start)),
+                    _ if first_open.is_some() => read.is_held_back = query.needs_held_back,
+                    (batches, _) => read.batches.extend(batches),
+                }
+            }
+            (from, read.next_offset, read_bytes) = (end, first_open.unwrap_or(end), read_bytes + step_bytes);
         }
+        Ok(KeyRecords { is_complete: true, ..read })
     }
 
     /// Brings the index up to an applied state, and returns the view of a key in it.
@@ -176,7 +204,8 @@ impl PartitionReplica {
 
 impl KeyView<'_> {
     async fn read(&self, query: &KeyQuery) -> Result<KeyRecords, FetchError> {
-        let end = self.first_open().await?.unwrap_or(self.committed.high_watermark);
+        let first_open = self.first_open().await?;
+        let end = first_open.unwrap_or(self.committed.high_watermark);
         #[cfg(feature = "planted-bugs")]
         let end = match quorate_planted_bugs::PlantedBug::ReadSkipsUnindexedTail.is_planted() {
             true => end.min(self.index.index_files().last().map_or(0, |index_file| index_file.offsets.end)),
@@ -209,14 +238,17 @@ impl KeyView<'_> {
                     read.last_offset = last.or(read.last_offset);
                     next_offset
                 }
-                Found::Aborted(offsets) => offsets.end,
-                Found::Open | Found::Removed => row.offset + 1,
+                Found::Aborted(offsets) | Found::Open(offsets) => offsets.end,
+                Found::Removed => row.offset + 1,
             };
         }
         if read.next_offset < end || read.last_offset.is_none() && query.needs_last_offset {
             read.last_offset = self.last(0..end, false).await?.map(|(offset, _)| offset);
         }
         read.is_complete = read.last_offset.is_none_or(|last| last < read.next_offset);
+        if let Some(open) = first_open.filter(|_| read.is_complete && query.needs_held_back) {
+            read.is_held_back = self.last(open..self.committed.high_watermark, false).await?.is_some();
+        }
         Ok(read)
     }
 
@@ -229,7 +261,7 @@ impl KeyView<'_> {
             for row in rows.iter().filter(|row| row.is_transactional) {
                 if row.offset >= offsets.start {
                     offsets.start = match self.find(row.offset).await? {
-                        Found::Open => return Ok(Some(row.offset)),
+                        Found::Open(_) => return Ok(Some(row.offset)),
                         Found::Visible(frame) => frame.next_offset,
                         Found::Aborted(batch) => batch.end,
                         Found::Removed => row.offset + 1,
@@ -241,8 +273,7 @@ impl KeyView<'_> {
         Ok(None)
     }
 
-    /// Returns the offset of the key's last visible record in these offsets, which must not be part of an open
-    /// transaction. Also returns its batch, if that is `wanted` or had to be read.
+    /// Returns the offset of the key's last committed record in these offsets. Also returns its batch, if that is `wanted` or had to be read.
     pub(in crate::partition) async fn last(
         &self,
         mut offsets: Range<u64>,
@@ -270,8 +301,8 @@ impl KeyView<'_> {
                             return Ok(Some((offset, batches)));
                         }
                     }
-                    Found::Aborted(batch) => offsets.end = batch.start,
-                    Found::Open | Found::Removed => {}
+                    Found::Aborted(batch) | Found::Open(batch) => offsets.end = batch.start,
+                    Found::Removed => {}
                 }
                 // Compaction has removed a committed record, and with it all earlier ones of its key.
                 if !is_transactional {
@@ -311,7 +342,7 @@ impl KeyView<'_> {
         let start = frame.as_ref().and_then(|frame| frame.stamp).map(|stamp| stamp.base_offset);
         let Some((frame, start)) = frame.zip(start.filter(|start| *start <= offset)) else { return Ok(Found::Removed) };
         if self.committed.is_open(&frame) {
-            return Ok(Found::Open);
+            return Ok(Found::Open(start..frame.next_offset));
         }
         let aborted = self.replica.aborted_among(self.committed, std::slice::from_ref(&frame), offset).await?;
         Ok(if aborted.contain(&frame) { Found::Aborted(start..frame.next_offset) } else { Found::Visible(frame) })

@@ -6,6 +6,7 @@
 mod fetch;
 mod keys;
 mod lookups;
+mod record_end;
 mod replay;
 mod run_lookups;
 mod survivors;
@@ -17,6 +18,7 @@ pub use fetch::{CompactedRange, Fetched};
 pub(super) use keys::{Found, KeyView};
 pub use keys::{KeyQuery, KeyRecords};
 pub use lookups::EpochEnd;
+pub(super) use record_end::LastGap;
 pub(super) use replay::ReplayPause;
 pub(super) use survivors::{ENTRY_BYTES_MAX, StoredBatch};
 pub(super) use tiered::{Archived, STORE_WAIT_MAX};

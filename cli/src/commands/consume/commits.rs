@@ -1,0 +1,37 @@
+//! Finds committed offsets that were beyond the end of their partition. Kafka clients can commit any offset.
+
+use futures::{StreamExt, TryStreamExt, stream};
+use quorate::{Client, CommittedOffset, Isolation, Name, OffsetQuery, TopicInfo};
+use quorate_views::committed_offsets;
+
+use super::range::PARTITIONS_ASKED_MAX;
+use crate::commands::group::last_argument;
+use crate::error::{Failure, warn_of_incomplete};
+
+/// The margin between the clocks of a group's coordinator and a partition's leader.
+const CLOCK_SKEW_MS: i64 = 5_000;
+
+/// Fails if the group would skip future records of the topic, and warns if it skips some that have arrived since its commit.
+pub(super) async fn check(client: &Client, group: &Name, topic: &TopicInfo) -> Result<(), Failure> {
+    let (name, mut committed) = (&topic.name, committed_offsets(client, group).await?);
+    committed.retain(|(id, _)| id.topic == topic.id);
+    let checks = stream::iter(committed).map(|(id, CommittedOffset { offset, committed_at_ms })| async move {
+        let (partition, end) = (id.index, client.end_offset(id, Isolation::Uncommitted).await?);
+        let first_after = |ms| client.offset(name, partition, OffsetQuery::AtTime { ms });
+        if offset <= end && offset <= first_after(committed_at_ms.saturating_add(CLOCK_SKEW_MS)).await.unwrap_or(end) {
+            return Ok(());
+        }
+        let first = first_after(committed_at_ms).await?;
+        let message = format!(
+            "group {group} committed offset {offset} when partition {partition} of topic {name} ended at {first}, so it skips the \
+             records in between; to read them, run `quorate group reset --topic {name} --partition {partition} --to {first} {group_argument}`",
+            group_argument = last_argument(group)
+        );
+        if offset > end {
+            return Err(Failure::message(message));
+        }
+        warn_of_incomplete(&message);
+        Ok(())
+    });
+    checks.buffered(PARTITIONS_ASKED_MAX).try_collect().await
+}
