@@ -1,0 +1,238 @@
+//! Seeded operations on topics with each permitted combination of settings. After each one, every way to read is compared with a
+//! model. `QUORATE_MODEL_SEED` selects other sequences.
+
+mod log;
+mod reads;
+
+use std::time::Duration;
+
+use quorate::{
+    Address, ArchiveRequest, ErrorCode, OffsetQuery, Record, TopicAlteration, TopicConfig, TopicInfo, TopicName,
+    TopicOptionChanges, TopicOptions, Transaction, partition_of_key,
+};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+use tokio::time::sleep;
+
+use self::log::{Entry, Log, State};
+use crate::{
+    client::{Client, eventually},
+    server::Server,
+};
+
+const SECOND: Duration = Duration::from_secs(1);
+const STEPS: usize = 14;
+const KEYS: [&str; 4] = ["a", "b", "c", "d"];
+/// The rows of the table in the manual, each with its option and the values that turn it on and off.
+const SETTINGS: [(&str, &str, &str, &str); 5] = [
+    ("compacted", "cleanup.policy", "compact", "delete"),
+    ("key index", "index.keys", "true", "false"),
+    ("protected", "protected", "true", "false"),
+    ("tiered", "remote.storage.enable", "true", "false"),
+    ("no backup", "archive", "false", "true"),
+];
+/// The column that follows those of the settings.
+const MORE_PARTITIONS: usize = SETTINGS.len();
+
+/// Returns true if the manual's table has no "no" in a column, in any row that applies to a topic.
+fn is_permitted(options: &TopicOptions, column: usize) -> bool {
+    SETTINGS.iter().filter(|(_, name, on, _)| options.get(name).is_some_and(|value| value.starts_with(on))).all(
+        |(row, ..)| {
+            let mut lines = include_str!("../../../../docs/topic-options.md").lines();
+            let cells = lines.find_map(|line| line.strip_prefix(&format!("| **{row}** |"))).unwrap();
+            cells.split('|').nth(column).unwrap().trim() != "no"
+        },
+    )
+}
+
+/// A topic and its model.
+struct Run {
+    sdk: quorate::Client,
+    kafka: Client,
+    http: Address,
+    topic: TopicInfo,
+    options: TopicOptions,
+    logs: Vec<Log>,
+    random: StdRng,
+}
+
+impl Run {
+    async fn write(&mut self, transaction: Option<&mut Transaction<'_>>) {
+        let (key, name) = (KEYS[self.random.random_range(0..KEYS.len())], &self.topic.name);
+        let (partition, timestamp_ms) =
+            (partition_of_key(key.as_bytes(), self.topic.config.partitions), self.random.random_range(1..100));
+        let log = &mut self.logs[partition as usize];
+        let value = self.random.random_bool(0.7).then(|| format!("{key}-{partition}-{}", log.end));
+        let record = Record { value: value.clone().map(Into::into), ..Record::new("", timestamp_ms).with_key(key) };
+        let state = if transaction.is_some() { State::Open } else { State::Committed };
+        println!("write {key} to {partition}@{}: {value:?}, {state:?}", log.end);
+        match transaction {
+            Some(transaction) => transaction.send_to(name, partition, record).await.unwrap(),
+            None => _ = self.sdk.append(name).partition(partition).records([record]).await.unwrap(),
+        }
+        log.entries.push(Entry { offset: log.end, key, value, timestamp_ms, state });
+        log.end += 1;
+        eventually(async || (self.sdk.offset(name, partition, OffsetQuery::Last).await == Ok(log.end)).then_some(()))
+            .await;
+    }
+
+    async fn transact(&mut self) {
+        let mut producer = self.sdk.transactional("model").timeout(600 * SECOND).build().await.unwrap();
+        let mut transaction = producer.begin();
+        for step in 0..self.random.random_range(1..5) {
+            let is_inside = step == 0 || self.random.random_bool(0.5);
+            self.write(is_inside.then_some(&mut transaction)).await;
+        }
+        self.compare().await;
+        let outcome = match self.random.random_bool(0.5) {
+            true => transaction.commit().await.map(|_| State::Committed).unwrap(),
+            false => transaction.abort().await.map(|()| State::Aborted).unwrap(),
+        };
+        println!("{outcome:?}");
+        self.logs.iter_mut().for_each(|log| log.end_transaction(outcome));
+    }
+
+    /// Returns false if the change is rejected.
+    async fn alter(&mut self, alteration: TopicAlteration) -> bool {
+        let altered = self.sdk.alter_topic(&self.topic.name, &alteration).await;
+        println!("{alteration:?}: {altered:?}");
+        self.topic = self.sdk.topic(&self.topic.name).await.unwrap();
+        self.options = self.sdk.topic_options(&self.topic).await.unwrap();
+        self.logs.resize(self.topic.partitions.len(), Log::default());
+        altered.map_err(|error| assert_eq!(error.code(), Some(ErrorCode::InvalidRequest))).is_ok()
+    }
+
+    async fn set(&mut self, name: &str, value: impl ToString) -> bool {
+        self.alter(TopicAlteration::default().option(name, value)).await
+    }
+
+    async fn change_setting(&mut self) {
+        let (column, partitions) = (self.random.random_range(0..=MORE_PARTITIONS), self.topic.config.partitions);
+        let is_permitted = is_permitted(&self.options, column);
+        match SETTINGS.get(column) {
+            None => assert_eq!(self.alter(TopicAlteration::default().partitions(partitions + 1)).await, is_permitted),
+            Some((_, name, on, off)) if self.options.get(name) == Some(on) => _ = self.set(name, off).await,
+            // An index requires each key to be in its partition.
+            Some(("key index", ..)) if partitions > 2 => {}
+            Some((_, name, on, _)) => assert!(!self.set(name, on).await || is_permitted),
+        }
+        // A pass may also start on its own now.
+        self.compact().await;
+    }
+
+    async fn compact(&mut self) {
+        if !self.options.is_compacted() {
+            return;
+        }
+        let drops_tombstones = self.random.random_bool(0.5) && self.set("delete.retention.ms", 0).await;
+        for _ in 0..=u8::from(drops_tombstones) {
+            let job = self.sdk.compact(&self.topic.name).await.unwrap();
+            eventually(async || job.status().await.unwrap().iter().all(|(_, info)| info.is_compacted).then_some(()))
+                .await;
+            sleep(SECOND).await;
+        }
+        assert!(self.set("delete.retention.ms", 86_400_000).await);
+        self.logs.iter_mut().for_each(|log| log.compact(!drops_tombstones));
+    }
+
+    async fn trim(&mut self) {
+        let partition = self.random.random_range(0..self.logs.len());
+        let log = &mut self.logs[partition];
+        let before = self.random.random_range(log.start..=log.end);
+        println!("trim {partition}@{before}");
+        let trimmed = self.sdk.trim(&self.topic.name, partition as u32, before).await;
+        assert_eq!(trimmed.map(|start| log.trim(start)).is_err(), self.options.is_protected());
+    }
+
+    async fn expire(&mut self) {
+        let deletes = self.options.has_retention();
+        assert_eq!(self.set("retention.ms", 1_000).await, !(deletes && self.options.is_protected()));
+        sleep(3 * SECOND).await;
+        for (partition, log) in (0..).zip(&mut self.logs).filter(|_| deletes && !self.options.is_protected()) {
+            let first = async || self.sdk.offset(&self.topic.name, partition, OffsetQuery::First).await.unwrap();
+            eventually(async || (first().await == log.end).then_some(())).await;
+            log.trim(log.end);
+        }
+        assert!(self.set("retention.ms", -1).await);
+    }
+
+    async fn step(&mut self) {
+        match self.random.random_range(0..20) {
+            0..5 => self.write(None).await,
+            5..12 => self.transact().await,
+            12..15 => self.change_setting().await,
+            15..18 if self.options.is_tiered() => _ = self.sdk.archive(ArchiveRequest::Now).await.unwrap(),
+            15..18 => self.compact().await,
+            18 => self.trim().await,
+            _ => self.expire().await,
+        }
+    }
+}
+
+/// Tries all combinations of the other settings with a cleanup policy.
+async fn compare_topics(policy: &str) {
+    let seed: u64 = std::env::var("QUORATE_MODEL_SEED").map_or(1, |seed| seed.parse().unwrap());
+    let (archive, http) = (
+        tempfile::tempdir().unwrap(),
+        Address::loopback(quorate_testing::free_ports(1).unwrap()[0].try_into().unwrap()),
+    );
+    let server = Server::configured(|config| {
+        (config.archive.url, config.http_listen) = (Some(archive.path().display().to_string()), Some(http.clone()));
+        (config.compaction.check_interval, config.retention.check_interval) = (SECOND / 5, SECOND / 2);
+    });
+    let server = server.await;
+    let sdk = server.sdk().await;
+    sdk.archive(ArchiveRequest::Enable { interval: 5 * SECOND, keep: 3_600 * SECOND }).await.unwrap();
+    for combination in 0..16 {
+        let columns = || (1..SETTINGS.len()).filter(|column| combination << 1 >> column & 1 == 1);
+        let mut changes = TopicOptionChanges::new().set("cleanup.policy", policy);
+        changes = columns().fold(changes, |changes, column| changes.set(SETTINGS[column].1, SETTINGS[column].2));
+        if changes.names("remote.storage.enable") {
+            changes = changes.set("segment.ms", 500).set("local.retention.bytes", 1);
+        }
+        let (mut options, config) =
+            (TopicOptions::default(), TopicConfig { partitions: 2, replication_factor: 1, ..TopicConfig::default() });
+        drop(options.apply(&changes, &mut config.clone()));
+        println!("\n{options:?}");
+        let name = TopicName::parse(&format!("topic-{combination}")).unwrap();
+        let created = sdk.create_topic_with_options(&name, config, changes).await;
+        assert_eq!(created.is_ok(), columns().all(|column| is_permitted(&options, column)), "{created:?}");
+        let Ok(topic) = created else { continue };
+        let keeps_history =
+            options.is_protected() || options.is_tiered() || options.has_key_index() && !options.is_compacted();
+        assert_eq!(topic.config.retention_time.is_none(), keeps_history);
+        assert_eq!(topic.config.retention_bytes.is_none(), keeps_history || options.is_compacted());
+
+        let (kafka, random) = (
+            Client::connect(&server.address).await,
+            StdRng::seed_from_u64(seed << 16 | combination << 8 | policy.len() as u64),
+        );
+        let mut run =
+            Run { sdk: sdk.clone(), kafka, http: http.clone(), topic, options, logs: vec![Log::default(); 2], random };
+        for _ in 0..STEPS {
+            run.step().await;
+            run.compare().await;
+        }
+        let grows = is_permitted(&run.options, MORE_PARTITIONS);
+        assert_eq!(run.alter(TopicAlteration::default().partitions(run.topic.config.partitions + 1)).await, grows);
+        run.compare().await;
+        run.set("protected", false).await;
+        sdk.delete_offsets(&reads::group(), &name).await.unwrap();
+        sdk.delete_topic(&name).await.unwrap();
+    }
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn topics_with_retention_agree_with_the_model() {
+    compare_topics("delete").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn compacted_topics_agree_with_the_model() {
+    compare_topics("compact").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn topics_with_both_policies_agree_with_the_model() {
+    compare_topics("compact,delete").await;
+}
