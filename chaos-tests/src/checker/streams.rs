@@ -66,10 +66,9 @@ pub(super) fn check(view: &View<'_>, operations: &[&Operation], report: &mut Rep
                 judge_outcome(operation, outcome, &offsets, findings);
                 expected.iter().for_each(|expected| log.judge_condition(operation, *key, *expected, first, findings));
             }
-            StreamCall::Read { key, from, reads, last_offset, may_be_held_back } => {
+            StreamCall::Read { key, from, reads, last_offset } => {
                 counts.reads += 1;
-                let known_ns = if *may_be_held_back { 0 } else { operation.invoked_ns };
-                let expected = log.expected_read(*key, *from, *last_offset, known_ns);
+                let expected = log.expected_read(*key, *from, *last_offset, operation.invoked_ns);
                 if expected != Some(reads) {
                     findings.add(AnomalyKind::KeyReadMismatch, (operation.partition, *last_offset), || {
                         format!("{call:?}, but the log has {:?}", log.of(*key))

@@ -40,8 +40,6 @@ pub enum StreamCall {
         reads: Vec<Read>,
         /// The version of the key in the response.
         last_offset: Option<u64>,
-        /// True if an open transaction may have held back acknowledged records.
-        may_be_held_back: bool,
     },
     /// After all other operations, a consumer read the committed records without the index.
     Log {

@@ -82,7 +82,7 @@ impl Streams {
         let (start, stop) =
             (Start { seed: options.seed, servers, kafka, recorder, defects }, watch::Sender::new(false));
         let (process, has_transactions) = (start.process(RACER, &stop), !options.transactions.is_empty());
-        let racer = Racer { process, client, topic, has_transactions, versions: Arc::default() };
+        let racer = Racer { process, client, topic, versions: Arc::default() };
         let mut clients =
             vec![spawn(racer.clone().run()), spawn(kafka::write_streams(start.process(KAFKA_WRITER, &stop)))];
         if has_transactions {
@@ -100,7 +100,7 @@ impl Streams {
 
     /// Reads each key through the index, and then the whole log. All transactions must have ended.
     pub(in crate::chaos) async fn finish(self) {
-        let racer = Racer { has_transactions: false, ..self.racer.clone() };
+        let racer = &self.racer;
         let (keys, defects) = (Vec::from_iter(racer.versions().keys().copied()), &racer.process.defects);
         let read_all = async || {
             for key in &keys {
@@ -138,7 +138,6 @@ struct Racer {
     process: Process,
     client: Client,
     topic: TopicName,
-    has_transactions: bool,
     /// The last two versions of each key that any operation has seen, the newer one first.
     versions: Arc<Mutex<BTreeMap<u64, [Option<u64>; 2]>>>,
 }
@@ -210,8 +209,7 @@ impl Racer {
         let (stream, invoked_ns) = (self.client.key(&self.topic, key_bytes(key)), self.process.recorder.now_ns());
         let history = if let Some(from) = from { stream.read_from(from).await } else { stream.read_last().await }?;
         let (reads, last_offset) = (history.records.iter().map(read_of).collect(), history.last_offset());
-        let call =
-            StreamCall::Read { key, from, reads, last_offset, may_be_held_back: self.has_transactions && key == 0 };
+        let call = StreamCall::Read { key, from, reads, last_offset };
         self.process.recorder.record(self.process.number, PARTITION, invoked_ns, Call::Stream(call));
         self.note_version(key, last_offset);
         Ok(())

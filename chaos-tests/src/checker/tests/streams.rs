@@ -21,7 +21,7 @@ fn append(process: u32, last_offset: Option<u64>, is_conflict: bool) -> Operatio
 
 fn read(time: u64, from: Option<u64>, writers: &[u32], last_offset: Option<u64>) -> Operation {
     let reads = writers.iter().copied().map(record).collect();
-    at(100, time, StreamCall::Read { key: 7, from, reads, last_offset, may_be_held_back: false })
+    at(100, time, StreamCall::Read { key: 7, from, reads, last_offset })
 }
 
 /// Checks a history in which processes 1 and 3 succeed, with more operations and more records.
