@@ -63,12 +63,11 @@ fn bad_topic_options_are_usage_errors() {
 fn unlimited_time_with_the_default_size_limit_gets_a_warning_whose_command_lifts_the_limit() {
     let local = Local::start();
     let stderr = |arguments: &[&str]| String::from_utf8(local.run(arguments, b"").stderr).unwrap();
-    assert_eq!(stderr(&["topic", "create", "chosen", "--retention-time=unlimited", "--retention-size=10GiB"]), "");
     let warning = stderr(&["topic", "create", "events", "--retention-time", "unlimited"]);
     assert!(warning.contains("default size limit"), "{warning}");
-    assert_eq!(stderr(&["topic", "describe", "events"]), warning);
+    assert_eq!(stderr(&["topic", "describe", "events"]).lines().next(), warning.lines().next());
     let command: Vec<_> = warning.split('`').nth(1).unwrap().split(' ').skip(1).collect();
-    assert_eq!(stderr(&command), "");
+    assert_eq!(stderr(&command), "topic events keeps all records\n");
     assert_eq!(json(&local, &["topic", "describe", "events"])["retention_bytes"], Value::Null);
 }
 

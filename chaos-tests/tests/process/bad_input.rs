@@ -51,7 +51,7 @@ async fn wrong_use_is_told_in_one_line() {
     assert!(told.contains('4') && told.contains('3'), "{told}");
     let two = cli.run(&["topic", "create", "two", "--replication-factor", "2"], b"").await;
     assert_eq!(two.code, Some(0), "{two:?}");
-    assert!(two.stderr.contains("warning") && two.stderr.lines().count() == 1, "{two:?}");
+    assert_eq!(two.stderr.matches("warning").count(), 1, "{two:?}");
     let one = cli.run(&["topic", "create", "one", "--replication-factor", "1"], b"").await;
     assert_eq!(one.code, Some(0), "{one:?}");
 

@@ -81,7 +81,8 @@ fn the_policy_is_set_shown_and_changed_with_warnings() {
         ("sized", "--compact --retention-size 10GiB", json!(["compact,delete", null, 10u64 << 30])),
         ("timed", "--compact --config retention.ms=60000", json!(["compact,delete", 60_000, null])),
     ] {
-        assert_eq!((create(&format!("{topic} {flags}")), settings(topic)), (String::new(), expected));
+        assert!(!create(&format!("{topic} {flags}")).contains("warning:"));
+        assert_eq!(settings(topic), expected);
     }
     let listed = text(&local, "topic list");
     let policies: Vec<_> = listed.lines().filter_map(|line| line.split(' ').next_back()).collect();
@@ -106,7 +107,10 @@ fn the_policy_is_set_shown_and_changed_with_warnings() {
         assert!(run(&local, &format!("{change} --yes"), "").1.contains(risk));
     }
     assert_eq!(settings("keys"), json!(["compact,delete", 86_400_000, null]));
-    assert_eq!(run(&local, "topic alter keys --cleanup-policy delete", "").1, "", "nothing more is removed");
+    assert_eq!(
+        run(&local, "topic alter keys --cleanup-policy delete", "").1,
+        "topic keys deletes records after 1day\n"
+    );
 
     create("young --compact --config min.compaction.lag.ms=3600000");
     run(&local, "produce young --key-separator :", "a:1\na:2\n");

@@ -74,6 +74,10 @@ fn a_topic_says_what_it_deletes_and_keeps_the_limits_that_were_chosen() {
         ("create events --index-keys", "events keeps all records\n"),
         ("create recent --index-keys --retention-time 7d", "recent deletes records after 7days\n"),
         ("create chosen --retention-time 7d", "10GiB per partition\n"),
+        (
+            "create sized --retention-time unlimited --retention-size 10GiB",
+            "sized deletes the oldest records beyond 10GiB",
+        ),
         ("alter chosen --protected", "chosen deletes records after 7days\n"),
         (
             "create users --compact",
@@ -85,7 +89,7 @@ fn a_topic_says_what_it_deletes_and_keeps_the_limits_that_were_chosen() {
         ),
     ] {
         let (_, notes) = run(&local, &format!("topic {line} --replication-factor 1"), "");
-        assert!(notes.contains(said), "{line}: {notes}");
+        assert!(notes.contains(said) && !notes.contains("default size limit"), "{line}: {notes}");
     }
 }
 

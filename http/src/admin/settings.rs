@@ -22,7 +22,8 @@ pub(super) struct TopicSettings {
     /// The size at which the active segment is sealed, between 1 MiB and 4 GiB. Default: `256MiB`.
     #[schema(required = false, pattern = "^([1-9][0-9]{0,2}MiB|[1-4]GiB)$", example = "256MiB")]
     segment_bytes: String,
-    /// The retention time: a duration or `unlimited`. Default: `7d`; unlimited if the topic is indexed, protected or tiered.
+    /// The retention time: a duration or `unlimited`. Default: `7d`; unlimited if the topic is protected, tiered, or
+    /// indexed without compaction.
     #[schema(required = false, pattern = "^([1-9][0-9]{0,3}(s|m|h|d)|unlimited)$", example = "7d")]
     retention_time: String,
     /// The retention size of each partition, on each of its replicas: a size or `unlimited`. Default: `10GiB`; unlimited if the

@@ -136,7 +136,7 @@ async fn a_partition_that_is_only_a_gap_is_empty_and_does_not_hide_others() {
     let reset = api.call("PUT", "/v1/groups/billing/offsets", &[], r#"{"topic": "orders", "to": "first"}"#).await;
     assert_eq!(reset.status, 200, "{}", reset.text());
     assert_eq!(api.client.group(&group).await.unwrap().committed[0].0, PartitionId { topic, index: 0 });
-    until(&api, "/console/groups/billing", "up to 600 records").await;
+    until(&api, "/console/groups/billing", "up to 72 records").await;
     until(&api, "/console/topics", "≤\u{a0}600").await;
 }
 

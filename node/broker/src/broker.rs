@@ -11,11 +11,12 @@ use crate::{
     auth::Logins,
     coordinators::Coordinators,
     limits::{ConnectionTable, RequestMemory},
-    partitions::validation::VALIDATION_BYTES,
     quotas::Usage,
     transaction_service::TransactionService,
 };
 
+/// The memory for batches that are being decompressed on blocking threads.
+const VALIDATION_BYTES: u64 = 64 << 20;
 /// The maximum number of fetches that wait on a node, over all connections. Each takes about half a KiB.
 const PARKED_FETCHES_MAX: u64 = 256 * 1024;
 /// The memory of all fetch sessions of Kafka clients. Further clients fetch without a session.

@@ -1,5 +1,7 @@
 //! Reads of one key, and of the state of a partition's key index.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use quorate_cluster_config::{PartitionId, limits};
 use quorate_metadata::TopicAccess;
@@ -7,7 +9,7 @@ use quorate_node_cluster::Member;
 use quorate_protocol::{ApiError, ErrorCode, KeyIndexInfo, KeyRequest, KeyResponse};
 use quorate_raft::{KeyQuery, KeyRecords, LookupError};
 use quorate_record::partition_of_key;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{
     access::Requirement,
@@ -19,6 +21,9 @@ use crate::{
     },
     session::ClientSession,
 };
+
+/// The interval at which a read is repeated while an open transaction holds it back.
+const TRANSACTION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Returns records of a key, including all that were acknowledged before the call.
 pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instant) -> Result<KeyResponse, ApiError> {
@@ -32,11 +37,11 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
     let overloaded =
         || ApiError::new(ErrorCode::Overloaded, "the node has too many fetched records in flight; try again");
     let (replica, until) = (find_led(member, id)?, deadline.min(Instant::now() + max_wait.min(limits::FETCH_WAIT_MAX)));
-    confirmed_end(&replica, id, deadline).await?;
+    let end = confirmed_end(&replica, id, deadline).await?;
     // A reader that waits for new records gets those that are held back in the same way.
-    let needs_held_back = max_wait.is_zero();
+    let (needed_to, mut needs_all) = (if max_wait.is_zero() { end } else { 0 }, only_last);
     let (mut query, mut known_last) =
-        (KeyQuery { key, from, only_last, needs_last_offset: true, needs_held_back, bytes_max }, None);
+        (KeyQuery { key, from, only_last, needs_last_offset: true, needed_to, bytes_max }, None);
     loop {
         let (partitions, seen) = (member.indexed_partitions(id), replica.high_watermark());
         check_partition(member, id, &query.key)?;
@@ -62,7 +67,15 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
                 Err(_) => return Err(timed_out().await),
             };
         reject_misplaced(&replica, id, partitions).await?;
-        if is_held_back && batches.is_empty() {
+        if is_held_back && (needs_all || batches.is_empty()) {
+            // The next request would need later records, too, so the read of a busy key must finish in this one.
+            needs_all = true;
+            if Instant::now() + 2 * TRANSACTION_POLL_INTERVAL < deadline {
+                drop((batches, claim));
+                sleep(TRANSACTION_POLL_INTERVAL).await;
+                find_led(member, id)?;
+                continue;
+            }
             let message = "an open transaction holds back acknowledged records of the key; try again, or see `quorate transaction list`";
             return Err(ApiError::new(ErrorCode::NotReady, message));
         }

@@ -50,8 +50,10 @@ impl TopicSeries {
         let offsets = offsets.unwrap_or_default();
         let behind =
             offsets.offsets.iter().filter(|(_, id, offset)| retained.get(id).is_some_and(|range| *offset < range.end));
-        for (partition, end) in Handle::current().block_on(member.record_ends(behind.map(|(_, id, _)| *id).collect())) {
-            retained.entry(partition).and_modify(|range| range.end = end.max(range.start));
+        for (partition, gap) in Handle::current().block_on(member.record_ends(behind.map(|(_, id, _)| *id).collect())) {
+            if let Some(range) = retained.get_mut(&partition).filter(|range| range.end <= gap.end) {
+                range.end = gap.start.max(range.start);
+            }
         }
         let name = |topic| state.topic(topic).map(|row| row.name.to_string());
         Self::of(name, sizes(&own), &offsets, &retained)

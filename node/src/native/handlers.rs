@@ -1,6 +1,6 @@
 //! The tarpc service of the native protocol: it passes each request to the broker.
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
 use quorate_cluster_config::{NodeId, PartitionId, ProducerId, Timeline, TopicId, TopicName, TopicOptions, limits};
 use quorate_metadata::{GroupAccess, MetadataState, TopicRow};
@@ -345,7 +345,11 @@ impl QuorateApi for Server {
         lookups::offset_at_timestamp(self.session.member()?, request, work_until(context.deadline)).await
     }
 
-    async fn record_ends(self, _: Context, partitions: Vec<PartitionId>) -> Result<Vec<(PartitionId, u64)>, ApiError> {
+    async fn record_ends(
+        self,
+        _: Context,
+        partitions: Vec<PartitionId>,
+    ) -> Result<Vec<(PartitionId, Range<u64>)>, ApiError> {
         let partitions = partitions.into_iter().take(limits::OFFSETS_PER_GROUP_MAX).collect();
         Ok(Box::pin(self.session.member()?.record_ends(partitions)).await.into_iter().collect())
     }

@@ -305,7 +305,7 @@ async fn metrics_show_what_an_open_transaction_holds_back_and_lag_leaves_it_out(
 
     let committed = total(&cluster, "transactions_committed_total").await;
     at_leader(&apis, async |api| writer.end(api, true).await).await;
-    shows([0.0, 0.0, 7.0]).await;
+    shows([0.0, 0.0, 5.0]).await;
     assert!(total(&cluster, "transactions_committed_total").await > committed);
     assert!(total(&cluster, "oldest_transaction_age_seconds").await < f64::EPSILON);
 }

@@ -331,8 +331,8 @@ service! {
             _ = topic;
             Err(no_archive())
         }
-        /// Since version 17: the offsets at which the committed records end. Partitions for which that is unknown are omitted.
-        fn record_ends(_api, _context, partitions: Vec<PartitionId>) -> Vec<(PartitionId, u64)> {
+        /// Since version 17: the offsets after the last committed record. Partitions for which they are unknown are omitted.
+        fn record_ends(_api, _context, partitions: Vec<PartitionId>) -> Vec<(PartitionId, std::ops::Range<u64>)> {
             drop(partitions);
             Ok(Vec::new())
         }

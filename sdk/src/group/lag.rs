@@ -37,28 +37,30 @@ fn age(timestamp_ms: i64, now_ms: i64) -> Duration {
     Duration::from_millis(age_ms.unsigned_abs())
 }
 
+type RecordEnds = Vec<(PartitionId, Range<u64>)>;
+
 /// Returns the ends of the committed records, or none if the node's build does not know them.
 async fn record_ends(
     api: NodeApi,
     context: Context,
     partitions: Vec<PartitionId>,
-) -> Result<Result<Vec<(PartitionId, u64)>, ApiError>, RpcError> {
+) -> Result<Result<RecordEnds, ApiError>, RpcError> {
     if api.version < RECORD_ENDS_SINCE { Ok(Ok(Vec::new())) } else { api.record_ends(context, partitions).await }
 }
 
 impl Client {
-    /// Returns the offset after the last record that a reader of committed records gets, for each partition in which it is known. It
-    /// takes one request, and needs no leaders.
+    /// Returns the offsets after the last record that a reader of committed records gets, for each partition in which they are known.
+    /// It takes one request, and needs no leaders. A range ends before its partition does if only lagging replicas have responded.
     ///
     /// # Errors
     /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time.
-    pub async fn record_ends(&self, partitions: &[PartitionId]) -> Result<Vec<(PartitionId, u64)>, Error> {
+    pub async fn record_ends(&self, partitions: &[PartitionId]) -> Result<Vec<(PartitionId, Range<u64>)>, Error> {
         let call = self.call("read the ends of partitions");
         self.router().call_any(call, |api, context| record_ends(api, context, partitions.to_vec())).await
     }
 
     /// Returns the lag of a consumer whose next offset is `offset`. If that record was deleted, the first retained
-    /// offset is used. The end of the partition is its last stable offset.
+    /// offset is used. Only committed records before the last stable offset count.
     ///
     /// # Errors
     /// [`Error::TimedOut`] if the partition has no leader before the timeout; [`Error::Refused`] if the topic was
@@ -77,12 +79,8 @@ impl Client {
         if offset < end && isolation == Isolation::Committed {
             let call = self.call(format!("read the lag of {}", self.router().topology().place(partition)));
             let ask = |api, context| record_ends(api, context, vec![partition]);
-            end = self
-                .router()
-                .call_leader(partition.topic, partition.index, call, ask)
-                .await?
-                .pop()
-                .map_or(end, |(_, end)| end);
+            let found = self.router().call_leader(partition.topic, partition.index, call, ask).await?.pop();
+            end = found.filter(|(_, gap)| end <= gap.end).map_or(end, |(_, gap)| gap.start);
         }
         let start = self.partition_offset(partition, OffsetQuery::First).await?;
         let records = Lag::records_after(offset, start..end);

@@ -14,7 +14,7 @@ const READ_BYTES: usize = 256 << 10;
 
 impl Client {
     /// Waits until readers of committed records can get all records of these partitions that were acknowledged before the call. It
-    /// waits for an open transaction only if records of other writers follow its first one.
+    /// waits for an open transaction only if records of other writers follow its first one, even aborted ones.
     ///
     /// # Errors
     /// [`Error::TimedOut`] if such a transaction does not end before the timeout, or a partition has no leader.

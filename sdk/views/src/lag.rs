@@ -23,8 +23,10 @@ impl RetainedOffsets {
             group.committed.iter().filter_map(|(id, _)| Some((*id, self.0.get(id)?.clone()))).collect();
         let behind: Vec<_> = self.lags(group).filter(|(_, records)| *records > 0).map(|(id, _)| id).collect();
         if !behind.is_empty() {
-            for (id, end) in client.record_ends(&behind).await.unwrap_or_default() {
-                readable.0.entry(id).and_modify(|offsets| offsets.end = end);
+            for (id, gap) in client.record_ends(&behind).await.unwrap_or_default() {
+                if let Some(offsets) = readable.0.get_mut(&id).filter(|offsets| offsets.end <= gap.end) {
+                    offsets.end = gap.start;
+                }
             }
         }
         readable

@@ -104,8 +104,8 @@ pub async fn topic_alteration(
         // This node may not know yet that the topic is protected.
         options = options.without(PROTECTED);
     }
-    // Tools that replace all configs must not give an event store the default retention time.
-    let keeps_all = state.topic_options(id).has_key_index()
+    // Tools that replace all configs must not give a history the default retention time.
+    let keeps_all = (state.topic_options(id).has_key_index() || state.topic_options(id).is_tiered())
         && state.topic(id).is_some_and(|row| row.config.retention_time.is_none());
     if keeps_all && options.resets_others() && !options.names(RETENTION_MS) {
         alteration.retention_time.get_or_insert(None);

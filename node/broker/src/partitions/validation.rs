@@ -17,8 +17,6 @@ use tokio::time::{Instant, timeout_at};
 
 use super::keys::SHOWN_KEY_BYTES_MAX;
 
-/// The memory for batches that are being decompressed on blocking threads.
-pub(crate) const VALIDATION_BYTES: u64 = 64 << 20;
 /// The memory that each thread claims for a copy of one record, which also limits the number of threads. A batch with a
 /// larger record is checked again with the whole budget.
 const USUAL_RECORD_BYTES_MAX: usize = BATCH_BYTES_MAX;

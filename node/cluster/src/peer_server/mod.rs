@@ -9,6 +9,7 @@ pub use client_services::ClientServices;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Debug,
+    ops::Range,
     sync::Arc,
     time::Duration,
 };
@@ -337,7 +338,7 @@ impl PeerApi for PeerServer {
         self.clients.archive_call(self.member()?, request).await
     }
 
-    async fn record_ends(self, _: Context, partitions: BTreeSet<PartitionId>) -> BTreeMap<PartitionId, u64> {
+    async fn record_ends(self, _: Context, partitions: BTreeSet<PartitionId>) -> BTreeMap<PartitionId, Range<u64>> {
         let Ok(member) = self.member() else { return BTreeMap::new() };
         Box::pin(member.own_record_ends(&partitions)).await
     }

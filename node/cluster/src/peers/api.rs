@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::Range,
     sync::Arc,
     time::Duration,
 };
@@ -326,8 +327,8 @@ pub(crate) trait PeerApi {
     /// Since version 17: replaces a damaged node by a new one with the same key. Also returns the keys of all nodes. A repeated request
     /// returns the same IDs, and one that was rejected may succeed later.
     async fn rejoin(request: Rejoin) -> Result<(Joined, PeersRow), PeerFailure>;
-    /// Since version 17: returns the offsets at which the committed records end on the node's replicas of these partitions.
-    async fn record_ends(partitions: BTreeSet<PartitionId>) -> BTreeMap<PartitionId, u64>;
+    /// Since version 17: returns the offsets after the last committed record on the node's replicas of these partitions.
+    async fn record_ends(partitions: BTreeSet<PartitionId>) -> BTreeMap<PartitionId, Range<u64>>;
 }
 
 impl Carrier for PeerApiRequest {

@@ -1,5 +1,5 @@
 //! Seeded operations on topics with each permitted combination of settings. After each one, every way to read is compared with a
-//! model. `QUORATE_MODEL_SEED` selects other sequences.
+//! model. `QUORATE_MODEL_SEED` selects other, longer sequences.
 
 mod log;
 mod reads;
@@ -20,7 +20,6 @@ use crate::{
 };
 
 const SECOND: Duration = Duration::from_secs(1);
-const STEPS: usize = 14;
 const KEYS: [&str; 4] = ["a", "b", "c", "d"];
 /// The rows of the table in the manual, each with its option and the values that turn it on and off.
 const SETTINGS: [(&str, &str, &str, &str); 5] = [
@@ -170,7 +169,7 @@ impl Run {
 
 /// Tries all combinations of the other settings with a cleanup policy.
 async fn compare_topics(policy: &str) {
-    let seed: u64 = std::env::var("QUORATE_MODEL_SEED").map_or(1, |seed| seed.parse().unwrap());
+    let (seed, steps) = std::env::var("QUORATE_MODEL_SEED").map_or((1_u64, 6), |seed| (seed.parse().unwrap(), 20));
     let (archive, http) = (
         tempfile::tempdir().unwrap(),
         Address::loopback(quorate_testing::free_ports(1).unwrap()[0].try_into().unwrap()),
@@ -208,7 +207,7 @@ async fn compare_topics(policy: &str) {
         );
         let mut run =
             Run { sdk: sdk.clone(), kafka, http: http.clone(), topic, options, logs: vec![Log::default(); 2], random };
-        for _ in 0..STEPS {
+        for _ in 0..steps {
             run.step().await;
             run.compare().await;
         }

@@ -41,8 +41,8 @@ pub struct KeyQuery {
     pub only_last: bool,
     /// False if the caller knows the key's last offset before `from`, so that no file is searched for it.
     pub needs_last_offset: bool,
-    /// False if the caller does not need [`KeyRecords::is_held_back`].
-    pub needs_held_back: bool,
+    /// The offset before which records count for [`KeyRecords::is_held_back`].
+    pub needed_to: u64,
     /// The size after which no further batch is added.
     pub bytes_max: usize,
 }
@@ -122,7 +122,8 @@ impl PartitionReplica {
         let (mut read, mut read_bytes) = (KeyRecords { next_offset: query.from, ..KeyRecords::default() }, 0);
         let (mut from, mut first_open) = (query.from.max(committed.log_start_offset), None);
         let step_bytes = SCAN_BYTES.min(query.bytes_max.max(BATCH_BYTES_MIN));
-        while from < committed.high_watermark && !read.is_held_back && (first_open.is_none() || query.needs_held_back) {
+        while from < committed.high_watermark && !read.is_held_back && (first_open.is_none() || from < query.needed_to)
+        {
             if first_open.is_none() && (read_bytes >= READ_BYTES_MAX || read.size() >= query.bytes_max) {
                 return Ok(read);
             }
@@ -136,10 +137,13 @@ impl PartitionReplica {
                     (committed.is_open(first), first.stamp.map_or(from, |stamp| stamp.base_offset.max(from)));
                 let count = frames.iter().take_while(|frame| committed.is_open(frame) == is_open).count();
                 let alike = frames.drain(..count).collect();
-                match self.select(alike, &query.key, from..u64::MAX).await? {
+                if is_open && first_open.is_some() {
+                    continue;
+                }
+                match self.select(alike, &query.key, from..first_open.map_or(u64::MAX, |_| query.needed_to)).await? {
                     (_, None) => {}
-                    _ if is_open => first_open = first_open.or(Some(start)),
-                    _ if first_open.is_some() => read.is_held_back = query.needs_held_back,
+                    _ if is_open => first_open = Some(start),
+                    _ if first_open.is_some() => read.is_held_back = true,
                     (batches, _) => read.batches.extend(batches),
                 }
             }
@@ -246,8 +250,8 @@ impl KeyView<'_> {
             read.last_offset = self.last(0..end, false).await?.map(|(offset, _)| offset);
         }
         read.is_complete = read.last_offset.is_none_or(|last| last < read.next_offset);
-        if let Some(open) = first_open.filter(|_| read.is_complete && query.needs_held_back) {
-            read.is_held_back = self.last(open..self.committed.high_watermark, false).await?.is_some();
+        if let Some(open) = first_open.filter(|open| read.is_complete && *open < query.needed_to) {
+            read.is_held_back = self.last(open..query.needed_to, false).await?.is_some();
         }
         Ok(read)
     }

@@ -95,8 +95,9 @@ async fn a_group_commits_the_end_offset_behind_a_final_gap() {
     timeout(WAIT_MAX, consume).await.unwrap();
     assert_eq!(offsets, [0]);
     assert!(member.lag().await.unwrap().values().map(|lag| lag.records).eq([0]));
-    let behind = client.lag(member.assignment()[0], 1).await.unwrap();
-    assert_eq!(behind.records, 2);
+    for (offset, records) in [(0, 1), (1, 0)] {
+        assert_eq!(client.lag(member.assignment()[0], offset).await.unwrap().records, records);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
