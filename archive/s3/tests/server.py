@@ -84,9 +84,10 @@ def steps(programs, weed, work, stack):
 
     cluster.nodes.stop()
     cluster = Cluster(programs, work / "second", stack, f"--archive {URL} --restore-from {source}", **store.settings())
+    # At once: if a point were older than the new keep time, expiry would pause for a day.
+    own = cluster.call("archive enable --interval 1s --keep 10s")["location"].removeprefix("s3://logs/")
     read_everywhere(cluster, LINES * 2)
     until("the history is copied", lambda: cluster.call("archive now")["partitions_reading_source"] == 0, 120)
-    own = cluster.call("archive enable --interval 1s --keep 10s")["location"].removeprefix("s3://logs/")
     cluster.call("archive verify")
     yield "a cluster is restored, and takes over the history"
 
