@@ -7,8 +7,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The real time after which a run that spins is killed, in addition to the time that it may simulate.
+/// The CPU time after which a run that spins is killed, in addition to the time that it may simulate.
 const GRACE: Duration = Duration::from_secs(300);
+/// The factor by which the real time may be longer, on a busy machine.
+const BUSY_FACTOR: u32 = 4;
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The number of bytes kept from the end of the output.
 const OUTPUT_BYTES_MAX: u64 = 256 << 10;
@@ -42,7 +44,11 @@ pub fn run_scheduled(command: &mut Command, seed: u64, simulated_max: Duration) 
     command.env("TOKIO_WORKER_THREADS", "2");
     let mut child = command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log.try_clone()?).spawn()?;
     let started = Instant::now();
-    while child.try_wait()?.is_none() && started.elapsed() < timeout {
+    let mut is_overdue = false;
+    while child.try_wait()?.is_none() && !is_overdue {
+        let elapsed = started.elapsed();
+        is_overdue = elapsed >= timeout
+            && (elapsed >= BUSY_FACTOR * timeout || cpu_time(child.id()).is_none_or(|used| used >= timeout));
         thread::sleep(POLL_INTERVAL);
     }
     child.kill()?;
@@ -56,10 +62,17 @@ pub fn run_scheduled(command: &mut Command, seed: u64, simulated_max: Duration) 
         }
         None => Finished { status, is_truncated, output: output.into_owned(), trace: None, simulated: Duration::ZERO },
     };
-    if started.elapsed() >= timeout {
-        finished.output.push_str(&format!("killed after {timeout:?} of real time\n"));
+    if is_overdue {
+        finished.output.push_str(&format!("killed after {:.0?} of real time\n", started.elapsed()));
     }
     Ok(finished)
+}
+
+/// Returns the user and system time of a process, which Linux reports in hundredths of a second.
+fn cpu_time(process: u32) -> Option<Duration> {
+    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
+    let ticks = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(2);
+    ticks.map(|ticks| Some(Duration::from_millis(10 * ticks.parse::<u64>().ok()?))).sum()
 }
 
 /// Parses a last line such as `scheduler: 60.000 s of virtual time, 5 turns, trace 00000000000000ff`.
