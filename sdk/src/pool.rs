@@ -1,4 +1,4 @@
-//! The connection pool: one connection per node address, opened on demand.
+//! The connection pool: one connection per node address, opened on demand, and a second one for delayed group requests.
 
 use std::{collections::HashMap, sync::Arc, time::Instant};
 
@@ -16,8 +16,11 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct Pool {
     pub(crate) connector: Connector,
-    slots: Mutex<HashMap<Address, Arc<tokio::sync::Mutex<Slot>>>>,
+    slots: Slots,
+    second_slots: Slots,
 }
+
+type Slots = Mutex<HashMap<Address, Arc<tokio::sync::Mutex<Slot>>>>;
 
 #[derive(Debug, Default)]
 struct Slot {
@@ -34,15 +37,23 @@ struct RecentFailure {
 
 impl Pool {
     pub(crate) fn new(connector: Connector) -> Self {
-        Self { connector, slots: Mutex::default() }
+        Self { connector, slots: Mutex::default(), second_slots: Mutex::default() }
     }
 
     /// The connection to `address`. Callers that need the same new connection wait for one attempt to make it.
     pub(crate) async fn get(&self, address: &Address, deadline: Instant) -> Result<Connection, CallFailure> {
-        let slot = {
-            let mut slots = self.slots.lock();
-            Arc::clone(slots.entry(address.clone()).or_default())
-        };
+        self.get_from(&self.slots, address, deadline).await
+    }
+
+    /// A connection that carries no records. Falls back to the first one, because a quota may allow no other.
+    pub(crate) async fn get_second(&self, address: &Address, deadline: Instant) -> Result<Connection, CallFailure> {
+        let first = self.get(address, deadline).await?;
+        let second = self.get_from(&self.second_slots, address, deadline).await;
+        second.or_else(|failure| if Instant::now() < deadline { Ok(first) } else { Err(failure) })
+    }
+
+    async fn get_from(&self, slots: &Slots, address: &Address, deadline: Instant) -> Result<Connection, CallFailure> {
+        let slot = Arc::clone(slots.lock().entry(address.clone()).or_default());
         let mut slot = slot.lock().await;
         if let Some(connection) = slot.connection.as_ref().filter(|connection| connection.is_usable()) {
             return Ok(connection.clone());

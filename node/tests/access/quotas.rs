@@ -68,6 +68,31 @@ async fn a_quota_delays_appends_and_neither_loses_nor_fails_one() {
     assert_eq!(ends.sum::<u64>(), RECORDS, "each of them once");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_stays_in_its_group_while_its_client_is_throttled() {
+    let closed = Closed::start(1).await;
+    let (bob, group) = (closed.client("bob", &["manage *", "read group:*"]).await, name("app"));
+    let topic = TopicName::parse("orders").unwrap();
+    bob.create_topic(&topic, TopicConfig { partitions: 20, replication_factor: 1, ..TopicConfig::default() })
+        .await
+        .unwrap();
+    let _member = bob.group_consumer(&group, [topic.clone()]).build().await.unwrap();
+    let members = async || -> Vec<_> {
+        closed.admin.group(&group).await.unwrap().members.iter().map(|member| member.id).collect()
+    };
+    let (before, producer) = (members().await, bob.producer(&topic).build().await.unwrap());
+    closed.admin.set_quota(&of("bob"), &[(QuotaKind::In, Some(1 << 20))]).await.unwrap();
+    let mut deliveries = Vec::new();
+    for key in 0..20 {
+        deliveries
+            .push(producer.send(Record::new(vec![7_u8; 900 << 10], 0).with_key(key.to_string()).into()).await.unwrap());
+    }
+    for delivery in deliveries {
+        delivery.await.unwrap();
+    }
+    assert_eq!(members().await, before);
+}
+
 /// Connects without a login, from the loopback address that ends with this number.
 async fn come_from(number: u8, to: &Address) {
     let come = async {

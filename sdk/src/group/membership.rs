@@ -17,6 +17,9 @@ use tokio::{sync::Notify, task::AbortHandle};
 use super::coordinator::unexpected;
 use crate::{backoff::Backoff, client::Client, error::Error};
 
+/// The delay after which a heartbeat is repeated on a second connection.
+const LATE_MAX: Duration = Duration::from_secs(2);
+
 /// The state shared by the consumer and the heartbeat task. Invariant: a partition is in `owned` before the consumer
 /// reads it, and each heartbeat carries a consistent snapshot of the epoch and `owned`. The coordinator therefore never
 /// considers a partition released when it is about to be read.
@@ -226,9 +229,20 @@ impl Shared {
     }
 
     async fn send(&self, heartbeat: Heartbeat) -> Result<Assignment, Error> {
-        let wait = heartbeat.max_wait;
-        let request = GroupRequest::Heartbeat(heartbeat);
-        match self.client.coordinate(&self.group, "maintain membership in", request, wait).await? {
+        let send = |max_wait| {
+            let request = GroupRequest::Heartbeat(Heartbeat { max_wait, ..heartbeat.clone() });
+            Box::pin(self.client.coordinate(&self.group, "maintain membership in", request, max_wait))
+        };
+        let is_separate = &self.client.router().separates_groups;
+        let late = tokio::time::sleep(heartbeat.max_wait + LATE_MAX.min(self.settings.session_timeout / 4));
+        let response = tokio::select! {
+            response = send(heartbeat.max_wait) => response,
+            () = late, if !is_separate.load(Relaxed) => {
+                is_separate.store(true, Relaxed);
+                send(Duration::ZERO).await
+            }
+        };
+        match response? {
             GroupResponse::Assignment(assignment) => Ok(assignment),
             other => Err(unexpected("maintain membership in a consumer group", &other)),
         }

@@ -2,7 +2,7 @@
 
 use std::{
     collections::HashMap,
-    sync::atomic::{AtomicUsize, Ordering},
+    sync::atomic::{AtomicBool, AtomicUsize, Ordering},
     time::{Duration, Instant},
 };
 
@@ -66,6 +66,8 @@ pub(crate) struct Router {
     /// The index of the node for requests that any node can serve. Advances when that node fails.
     current: AtomicUsize,
     coordinators: OnceCell<TopicId>,
+    /// True once a heartbeat was late. Group requests then have their own connections, where no throttled request precedes them.
+    pub(crate) separates_groups: AtomicBool,
     pub(super) refreshed: tokio::sync::Mutex<HashMap<TopicId, Instant>>,
     /// The permits for key reads that wait on a node. Other requests share the same connections.
     pub(crate) key_waits: Semaphore,
@@ -82,6 +84,7 @@ impl Router {
             topology: RwLock::default(),
             current: AtomicUsize::new(0),
             coordinators: OnceCell::new(),
+            separates_groups: AtomicBool::new(false),
             refreshed: tokio::sync::Mutex::default(),
             recent_topics: Recent::new(),
             recent_timelines: Recent::new(),
@@ -259,7 +262,14 @@ impl Router {
             attempts.ask(asked.as_ref().map(|replica| replica.node));
             let tried = match &asked {
                 Some(replica) => {
-                    match self.pool.get(&replica.address, attempts.attempt_deadline(Duration::ZERO)).await {
+                    let deadline = attempts.attempt_deadline(Duration::ZERO);
+                    let connection = match self.separates_groups.load(Ordering::Relaxed)
+                        && self.coordinators.get() == Some(&topic)
+                    {
+                        true => self.pool.get_second(&replica.address, deadline).await,
+                        false => self.pool.get(&replica.address, deadline).await,
+                    };
+                    match connection {
                         Ok(connection) => connection.call(attempts.attempt_deadline(wait), &request).await,
                         Err(failure) => Err(failure),
                     }
