@@ -17,7 +17,9 @@ use crate::state::{MetadataState, Row};
 pub(super) const CERTIFICATES: u32 = 6;
 /// The maximum number of revoked keys that are kept, at 45 bytes each. Beyond that the oldest are evicted, so a
 /// revocation never fails.
-pub(super) const REVOKED_KEYS_MAX: usize = limits::CREDENTIALS_MAX;
+pub(super) const REVOKED_KEYS_MAX: usize = 50_000;
+/// The level that introduces this limit. Before, it is [`limits::CREDENTIALS_MAX`].
+const MORE_REVOKED_KEYS: u32 = 12;
 
 /// The key of a client certificate. A row without a key is a deletion.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,8 +65,9 @@ impl ClientKeys {
     }
 
     /// The rows that evict the oldest revoked keys to make space for `count` more.
-    fn make_room(&self, count: usize) -> Vec<Row> {
-        let excess = (self.revoked.size() + count).saturating_sub(REVOKED_KEYS_MAX);
+    fn make_room(&self, count: usize, level: u32) -> Vec<Row> {
+        let max = if level >= MORE_REVOKED_KEYS { REVOKED_KEYS_MAX } else { limits::CREDENTIALS_MAX };
+        let excess = (self.revoked.size() + count).saturating_sub(max);
         if excess == 0 {
             return Vec::new();
         }
@@ -102,6 +105,12 @@ impl MetadataState {
     #[must_use]
     pub fn has_client_keys(&self) -> bool {
         !self.users.keys.logins.is_empty()
+    }
+
+    /// Returns the number of keys that can still be registered without a revocation being forgotten. Once 0, it stays 0.
+    #[must_use]
+    pub fn client_keys_left(&self) -> usize {
+        REVOKED_KEYS_MAX.saturating_sub(self.users.keys.logins.size() + self.users.keys.revoked.size())
     }
 
     /// Returns true if this key is registered or revoked. The name in its certificate is then ignored.
@@ -148,7 +157,7 @@ pub(super) fn gone(state: &MetadataState, rows: &[Row], index: u64) -> Vec<Row> 
         })
     };
     let taken: Vec<_> = state.client_keys().filter(|(login, _)| is_taken(login)).collect();
-    let mut gone = state.users.keys.make_room(taken.len());
+    let mut gone = state.users.keys.make_room(taken.len(), state.level());
     for (login, key) in taken {
         gone.push(Row::ClientKey(ClientKeyRow { login: login.clone(), key: None }));
         gone.push(Row::RevokedKey { key: *key, revoked_at: Some(index) });

@@ -67,6 +67,9 @@ fn by_name(state: &MetadataState, user: Result<Name, String>) -> Result<Identity
     if !state.allows_certificates() {
         return Err("some nodes must be upgraded to support client certificates".to_owned());
     }
+    if state.client_keys_left() == 0 {
+        return Err("it may have been revoked, because the cluster has reached its limit of revoked keys".to_owned());
+    }
     let identity = Identity::Certified(user.clone());
     state.rights(&identity).map(|_| identity.clone()).ok_or_else(|| format!("the user {user} does not exist"))
 }

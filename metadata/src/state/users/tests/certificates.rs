@@ -92,13 +92,15 @@ fn a_revocation_is_never_refused_and_the_oldest_one_makes_room() {
     };
     // The greatest key is the oldest.
     let row = |number| Row::RevokedKey { key: key(number), revoked_at: Some((REVOKED_KEYS_MAX - number) as u64) };
-    cluster.state.load((0..REVOKED_KEYS_MAX).map(row).collect());
+    cluster.state.load((0..REVOKED_KEYS_MAX).map(row).chain([Row::Level(12)]).collect());
     cluster.index = REVOKED_KEYS_MAX as u64;
     cluster.change("anna", set("anna/laptop", 1, None)).unwrap();
     cluster.change("anna", revoke("anna/laptop")).unwrap();
     let asked = [ClientKey([1; 32]), key(0), key(REVOKED_KEYS_MAX - 1)];
     assert_eq!(asked.map(|key| cluster.state.knows_key(&key)), [true, true, false]);
     assert_eq!(revoked_count(&cluster), REVOKED_KEYS_MAX);
+    cluster.change("anna", set("anna/laptop", 1, None)).unwrap();
+    assert_eq!(cluster.state.client_keys_left(), 0, "a revocation is still forgotten");
 }
 
 #[test]
