@@ -187,6 +187,11 @@ async fn a_leader_that_has_lost_its_majority_does_not_keep_the_alerts_silent() {
         if is_told { Ok(()) } else { Err(metrics.clone()) }
     })
     .await;
+    let json =
+        async |arguments: &[&str]| serde_json::from_slice::<serde_json::Value>(&cli.ok(arguments, b"").await).unwrap();
+    assert_eq!(json(&["topic", "list", "--output", "json"]).await[0]["leaderless_partitions"], 4);
+    let described = json(&["topic", "describe", "orders", "--output", "json"]).await;
+    assert!(described["partitions"].as_array().unwrap().iter().all(|partition| partition["leader"].is_null()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -205,7 +210,34 @@ async fn nodes_whose_disks_fill_together_stay_caught_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_node_stays_caught_up_if_a_full_disk_stops_all_its_replicas() {
+    let _alone = alone().await;
+    let (_place, mut nodes) = seeds_of(NodeKind::PowerLoss, 1);
+    start_all(&mut nodes).await;
+    let cli = Cli::new(&servers(&nodes));
+    cli.ok(&["topic", "create", "orders", "--partitions", "1", "--replication-factor", "1"], b"").await;
+    nodes[0].set_faults(NodeFaults { no_space: true, ..NodeFaults::default() }).unwrap();
+    until("the replica has stopped", WITHIN, async || {
+        cli.run(&["produce", "orders", "--timeout", "1s"], &vec![b'x'; 900 << 10]).await;
+        let health = String::from_utf8(cli.run(&["cluster", "health"], b"").await.stdout).unwrap();
+        if health.contains("all of its replicas have failed") { Ok(()) } else { Err(health) }
+    })
+    .await;
+    let answer = ready(&nodes[0], &["--caught-up"]);
+    assert!(answer.status.success(), "{answer:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_has_lost_its_disk_has_caught_up_once_the_old_replicas_are_rebuilt() {
+    replace_a_node(false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replacement_at_another_address_has_caught_up_once_the_old_replicas_are_rebuilt() {
+    replace_a_node(true).await;
+}
+
+async fn replace_a_node(is_moved: bool) {
     let _alone = alone().await;
     let (_place, mut nodes) = seeds_of(NodeKind::Shipped, 3);
     start_all(&mut nodes).await;
@@ -214,6 +246,12 @@ async fn a_node_that_has_lost_its_disk_has_caught_up_once_the_old_replicas_are_r
     cli.ok(&["produce", "orders"], b"one\n").await;
     nodes[2].kill_9();
     fs::remove_dir_all(&nodes[2].data_dir).unwrap();
+    if is_moved {
+        let (ports, way_in) = (free_ports(2), WayIn::Join(nodes[0].peer_address()));
+        let mut moved = Node::new(NodeKind::Shipped, &nodes[2].data_dir, (ports[0], ports[1]), way_in);
+        moved.settings.clone_from(&nodes[2].settings);
+        nodes[2] = moved;
+    }
     nodes[2].start();
     until_ready(&nodes[2], &[]).await;
     let advice = until_not_ready(&nodes[2], &["--caught-up"], "run `quorate node remove 3 --dead`").await;

@@ -171,6 +171,8 @@ async fn the_files_of_a_replica_that_was_set_aside_count_until_they_are_deleted(
     let job = people.delete().await;
     wait_for_last(&job, follower, false).await;
     assert!(job.wait(Duration::from_secs(30)).await.is_err());
+    let reason = job.status().await.unwrap().remove(0).1.compaction.failure.unwrap();
+    assert!(reason.ends_with(&format!("delete {}", segment.parent().unwrap().display())), "{reason}");
     let disk = people.cluster.nodes[follower].disk().unwrap();
     disk.paths().iter().filter(|path| path.parent() == segment.parent()).for_each(|path| disk.lose(path));
     people.assert_erased(&job).await;

@@ -306,3 +306,21 @@ async fn an_append_follows_a_topic_that_another_client_has_replaced() {
     other.create_topic(&events.topic, config).await.unwrap();
     assert_eq!(events.append("a").await.unwrap().first_offset, 0);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_misplaced_key_is_reported_by_its_own_partition_until_it_is_trimmed() {
+    let events = Events::start(3, 3, TopicOptionChanges::new()).await;
+    for away in (0..3).filter(|partition| *partition != partition_of_key(b"a", 3)) {
+        until("the leader accepts it", WITHIN, async || {
+            events.append("a").partition(away).await.map_err(|error| error.to_string())
+        })
+        .await;
+        events.alter("index.keys", true).await.unwrap();
+        let reason = format!("offset 0 of partition {away} belongs to another");
+        assert!(events.append("a").if_new().await.unwrap_err().to_string().contains(&reason));
+        assert!(events.key("a").get().await.unwrap_err().to_string().contains(&reason));
+        events.client.trim(&events.topic, away, 1).await.unwrap();
+        assert!(events.key("a").get().await.unwrap().is_none());
+        events.alter("index.keys", false).await.unwrap();
+    }
+}

@@ -132,6 +132,10 @@ fn offsets_beyond_the_end_or_of_a_dropped_topic_can_be_corrected() {
     local.paste(&format!("{} --yes", recommended(&failure(&local, 1, "consume old --group app"), "group reset")), b"");
     assert_eq!(text(&local, "consume old --group app"), "b\n");
 
+    text(&local, r"consume old --escaped-group --group a\x00\\x00");
+    assert!(failure(&local, 1, r"group describe a\x00\\x00").contains("does not exist"));
+    assert_eq!(json(&local, r"group delete --yes --escaped-group a\x00\\x00")["group"], "a\0\\x00");
+
     let mut member = local.spawn("consume new --group app --follow --count 2");
     run(&local, "produce new", "b");
     assert_eq!(BufReader::new(member.stdout.as_mut().unwrap()).lines().next().unwrap().unwrap(), "b");

@@ -7,7 +7,7 @@ use axum::{
     http::{StatusCode, Uri},
 };
 use quorate::{Isolation, OutlookInfo};
-use quorate_views::{OutlookView, RecoverView, TrimmedView, Verdict};
+use quorate_views::{OutlookView, RecoverView, RecoveryPlanView, TrimmedView, Verdict, transactions_at_risk};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
@@ -98,7 +98,7 @@ pub(super) async fn trim(
     tag = "topics",
     params(OfTopic),
     responses(
-        (status = 200, description = "The surviving replicas of each partition", body = RecoverView),
+        (status = 200, description = "The surviving replicas of each partition", body = RecoveryPlanView),
         (status = 404, description = "The topic does not exist"),
     ),
 )]
@@ -106,10 +106,12 @@ pub(super) async fn outlook(
     caller: Caller,
     InPath(topic): InPath<OfTopic>,
     uri: Uri,
-) -> Result<Line<RecoverView>, Problem> {
+) -> Result<Line<RecoveryPlanView>, Problem> {
     Query::read(&uri, &[])?;
     let topic = topic.name()?;
-    Ok(Line(RecoverView::new(&topic, &caller.client.outlook(&topic).await?)))
+    let outlooks = caller.client.outlook(&topic).await?;
+    let open_transactions = transactions_at_risk(&caller.client, &topic, &outlooks).await;
+    Ok(Line(RecoveryPlanView { recovery: RecoverView::new(&topic, &outlooks), open_transactions }))
 }
 
 /// The options of a partition recovery.
@@ -134,7 +136,7 @@ pub(super) struct Recovery {
     params(OfPartition),
     request_body = Recovery,
     responses(
-        (status = 200, description = "The partition was recovered, or did not need recovery", body = RecoverView),
+        (status = 200, description = "The partition was recovered, or did not need recovery", body = RecoveryPlanView),
         (status = 404, description = "The topic or partition does not exist"),
         (status = 409, description = "No replica has survived"),
     ),
@@ -144,7 +146,7 @@ pub(super) async fn recover(
     InPath(of): InPath<OfPartition>,
     uri: Uri,
     given: Fields<Recovery>,
-) -> Result<Line<RecoverView>, Problem> {
+) -> Result<Line<RecoveryPlanView>, Problem> {
     Query::read(&uri, &[])?;
     let (topic, partition, client) = (of.name()?, of.partition, &caller.client);
     let Recovery { accept_data_loss, from } = given.parsed()?;
@@ -161,6 +163,7 @@ pub(super) async fn recover(
     };
     let outlook = outlooks.first_mut().ok_or_else(unknown)?;
     choose(outlook, from)?;
+    let open_transactions = transactions_at_risk(client, &topic, std::slice::from_ref(outlook)).await;
     let mut view = OutlookView::new(outlook);
     match (&view.verdict, outlook.survivors.first()) {
         (Verdict::Recoverable { .. }, Some(survivor)) => {
@@ -176,7 +179,8 @@ pub(super) async fn recover(
         }
     }
     let recovered = view.verdict != Verdict::Healthy;
-    Ok(Line(RecoverView { topic: topic.to_string(), partitions: vec![view], recovered }))
+    let recovery = RecoverView { topic: topic.to_string(), partitions: vec![view], recovered };
+    Ok(Line(RecoveryPlanView { recovery, open_transactions }))
 }
 
 /// Puts the replica on this node first.

@@ -5,7 +5,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use quorate::{Client, ErrorCode, TopicInfo, TopicOptions};
-use quorate_views::{AlteredView, CreatedView, TopicDeletedView, TopicSummaryView, TopicView};
+use quorate_views::{AlteredView, CreatedView, TopicDeletedView, TopicSummaryView, TopicView, check_leaders};
 
 use super::{
     Line,
@@ -54,6 +54,7 @@ pub(super) async fn list(caller: Caller, uri: Uri) -> Result<(HeaderMap, Line<Ve
         topics.truncate(limit);
         next = topics.last().map(|topic| topic.name.clone());
     }
+    check_leaders(&caller.client, &mut topics).await?;
     let next = next.map(|name| name.to_string());
     Ok((page::next(&uri, next.as_deref()), Line(topics.iter().map(TopicSummaryView::new).collect())))
 }
@@ -74,7 +75,8 @@ pub(super) async fn list(caller: Caller, uri: Uri) -> Result<(HeaderMap, Line<Ve
 )]
 pub(super) async fn get(caller: Caller, InPath(topic): InPath<OfTopic>, uri: Uri) -> Result<Line<TopicView>, Problem> {
     let all_options = Query::read(&uri, &["all_options"])?.flag("all_options")?;
-    let topic = caller.client.topic(&topic.name()?).await?;
+    let mut topic = caller.client.topic(&topic.name()?).await?;
+    check_leaders(&caller.client, std::slice::from_mut(&mut topic)).await?;
     Ok(Line(TopicView::with_options(&topic, &caller.client.topic_options(&topic).await?, all_options)))
 }
 

@@ -9,6 +9,7 @@ use axum::{
 };
 use maud::{Markup, html};
 use quorate::{NodeInfo, OutlookInfo, PartitionIndex, PartitionInfo, ReplicaInfo, SurvivorInfo, TopicInfo, TopicName};
+use quorate_views::{OpenTransactionView, transactions_at_risk};
 
 use super::{
     confirm::Danger,
@@ -189,7 +190,8 @@ async fn recover_partition(
             "No replica of this partition is available. Start a node that has one. Only if all of them are permanently lost, delete the topic, which also deletes the records of its other partitions.",
         );
     };
-    let danger = danger(&topic, &outlook, survivor, title.clone());
+    let open = transactions_at_risk(&caller.client, &topic, std::slice::from_ref(&outlook)).await;
+    let danger = danger(&topic, &outlook, survivor, open.as_deref(), title.clone());
     if let Some(page) = danger.ask(caller, Section::Damage, fields) {
         return Ok(page);
     }
@@ -197,7 +199,13 @@ async fn recover_partition(
     Ok(layout::go_to("/console/damage"))
 }
 
-fn danger(topic: &TopicName, outlook: &OutlookInfo, survivor: &SurvivorInfo, action: String) -> Danger {
+fn danger(
+    topic: &TopicName,
+    outlook: &OutlookInfo,
+    survivor: &SurvivorInfo,
+    open: Option<&[OpenTransactionView]>,
+    action: String,
+) -> Danger {
     let missing: Vec<String> = outlook.missing.iter().map(|missing| missing.node.to_string()).collect();
     let (missing, end) = (missing.join(", "), survivor.log_end_offset);
     Danger {
@@ -210,6 +218,8 @@ fn danger(topic: &TopicName, outlook: &OutlookInfo, survivor: &SurvivorInfo, act
                 @if survivor.high_watermark < end {
                     li { "Kept: offsets " (number(survivor.high_watermark)) " to " (number(end - 1)) ", which may never have been acknowledged." }
                 }
+                @for open in open.unwrap_or_default() { li { "May be aborted, even if committed elsewhere: " (open) "." } }
+                @if open.is_none() { li { "The open transactions could not be listed. The node logs those that it aborts." } }
                 @if survivor.damaged { li { "The log of this replica is damaged, so the records in the damaged parts are also lost." } }
             }
             p { "Afterward, do not start the missing nodes with their old data: they could acknowledge records that are then lost." }

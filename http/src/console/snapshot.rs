@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate::{ClusterInfo, Condition, NodeId, NodeState, PartitionInfo, ReplicaRole, TopicInfo};
+use quorate::{ClusterInfo, Condition, NodeId, PartitionInfo, ReplicaRole, TopicInfo};
+use quorate_views::drop_leaders_without_majority;
 
 use super::permissions::Rights;
 use crate::{Machine, Shared, caller::Caller, problem::Problem};
@@ -39,19 +40,6 @@ pub(super) async fn see(shared: &Shared, caller: &Caller) -> Result<Snapshot, Pr
     let (info, mut topics) = tokio::try_join!(caller.client.cluster_info(), caller.client.topics())?;
     drop_leaders_without_majority(&info, &mut topics);
     Ok(Snapshot { rights, info, topics, conditions: Vec::new(), machines: BTreeMap::new() })
-}
-
-/// A leader that has lost its majority keeps its role, but commits nothing. Pages show its partition without a leader, as nodes count it.
-pub(super) fn drop_leaders_without_majority(info: &ClusterInfo, topics: &mut [TopicInfo]) {
-    let down: Vec<_> = info.nodes.iter().filter(|node| node.state == NodeState::Down).map(|node| node.id).collect();
-    for topic in topics {
-        for partition in &mut topic.partitions {
-            let voter_count = partition.replicas.len().min(topic.config.replication_factor as usize);
-            if !partition.has_majority(voter_count, |node| !down.contains(&node)) {
-                partition.leader = None;
-            }
-        }
-    }
 }
 
 /// Returns true if a leader reports the partition's end offset. None does for a moment after a leader change.

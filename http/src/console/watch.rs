@@ -15,7 +15,7 @@ use parking_lot::{Mutex, RwLock};
 use quorate::{ClusterInfo, Condition, MoveInfo, NodeId, PartitionId, Problem};
 use tokio::{runtime::Handle, sync::Notify, time::timeout};
 
-use super::{display::now_ms, first_seen::FirstSeen, rates::Rates, snapshot::drop_leaders_without_majority};
+use super::{display::now_ms, first_seen::FirstSeen, rates::Rates};
 use crate::host::{Host, Sight};
 
 /// The sampling interval while the console is in use.
@@ -131,7 +131,7 @@ async fn look(watch: Weak<Watch>, host: Arc<dyn Host>) {
             Ok(Sight { info, mut topics, conditions, moves, .. }) => {
                 let (mut history, now_ms) = (watch.history.write(), now_ms());
                 history.rates.take(looked, &topics);
-                drop_leaders_without_majority(&info, &mut topics);
+                quorate_views::drop_leaders_without_majority(&info, &mut topics);
                 history.troubles.take(now_ms, troubles(&info, &conditions).map(|trouble| (trouble, 0)));
                 history.moves.take(now_ms, moves.iter().map(|of| (key(of), of.bytes_done)));
             }

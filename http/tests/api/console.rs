@@ -151,6 +151,24 @@ async fn what_cannot_be_taken_back_wants_the_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_offsets_of_one_topic_are_deleted_and_the_others_stay() {
+    let (api, mut ids) = (Api::start(1).await, Vec::new());
+    for topic in ["a", "shop/b", "c"] {
+        let config = quorate::TopicConfig { partitions: 1, replication_factor: 1, ..Default::default() };
+        ids.push(api.client.create_topic(&topic.parse().unwrap(), config).await.unwrap().id);
+        api.call("PUT", "/v1/groups/app/offsets", &[], format!(r#"{{"topic": "{topic}", "to": "first"}}"#)).await;
+    }
+    assert_eq!(api.call("DELETE", "/v1/groups/app/offsets", &[], "").await.status, StatusCode::BAD_REQUEST);
+    assert_eq!(api.call("DELETE", "/v1/groups/app/offsets?topic=a", &[], "").await.json()["partitions"], 1);
+    let link = "/console/groups/app/delete?topic=shop/b";
+    assert!(api.get("/console/groups/app").await.text().contains(link));
+    assert!(api.get(link).await.text().contains(r#"name="topic" value="shop/b""#));
+    assert_eq!(confirm(&api, link, "app&topic=shop/b").await.status, StatusCode::SEE_OTHER);
+    let committed = api.client.group(&"app".parse().unwrap()).await.unwrap().committed;
+    assert_eq!(committed.iter().map(|(id, _)| id.topic).collect::<Vec<_>>(), ids[2..]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn users_are_offered_only_permitted_actions() {
     let mut api = Api::start(1).await;
     create_orders(&api.client, 1, 1).await;

@@ -53,6 +53,7 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
                 Ok(indexed) => indexed.map_err(failed)?,
                 Err(_) => return Err(timed_out().await),
             }
+            reject_misplaced(member, id, partitions).await?;
         }
         let mut claim = claim_for_fetch(&budget, bytes_max, until).await.ok_or_else(overloaded)?;
         let read = async {
@@ -66,7 +67,6 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
                 Ok(read) => read.map_err(failed)?,
                 Err(_) => return Err(timed_out().await),
             };
-        reject_misplaced(&replica, id, partitions).await?;
         if is_held_back && (needs_all || batches.is_empty()) {
             // The next request would need later records, too, so the read of a busy key must finish in this one.
             needs_all = true;

@@ -187,6 +187,8 @@ impl Cluster {
         let clock = Arc::new(SharedClock::new(environment.clock, &environment.store));
         environment.clock = clock.clone();
         let member = Arc::new(Member {
+            is_new: metadata.state().node(identity.node).is_none(),
+            key_placements: parking_lot::Mutex::default(),
             identity,
             space: environment.space.clone(),
             config,

@@ -8,12 +8,15 @@ use std::{io, path::Path, sync::Arc, time::Duration};
 use futures::future::join_all;
 use quorate_cluster_config::{NodeId, PartitionId};
 use quorate_log_engine::Vfs;
+use quorate_protocol::ReplicaRole;
 use tokio::{task::spawn_blocking, time::timeout};
 
 use crate::{Member, log_limit, peers::within};
 
 /// The first version of the peer protocol that has the request.
 const SINCE: u16 = 14;
+/// The first one whose response has the reason for a failure.
+const REASONS_SINCE: u16 = 17;
 /// The time after which a node responds that it is not done, although its check continues.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time after which another node counts as unreachable.
@@ -26,6 +29,8 @@ pub struct Unerased {
     pub pending: Vec<NodeId>,
     /// Those that do not respond.
     pub unreachable: Vec<NodeId>,
+    /// The reason why one of them cannot finish.
+    pub failure: Option<String>,
 }
 
 impl Member {
@@ -33,36 +38,42 @@ impl Member {
     pub fn all_unerased(&self) -> Unerased {
         let pending: Vec<NodeId> = self.metadata.state().nodes().map(|row| row.id).collect();
         let is_down = |node: &NodeId| *node != self.identity.node && !self.peer_statuses.is_up(*node);
-        Unerased { unreachable: pending.iter().copied().filter(is_down).collect(), pending }
+        Unerased { unreachable: pending.iter().copied().filter(is_down).collect(), pending, failure: None }
     }
 
     /// Asks all nodes to erase the obsolete entries of a partition before `index`, and returns those that are not done.
     pub async fn erase(self: &Arc<Self>, partition: PartitionId, index: u64) -> Unerased {
         // The leader goes first: until it has purged, it could send old entries to a node that has already responded.
         let is_done_here = here(self, partition, index).await;
-        let Unerased { pending: nodes, unreachable: down } = self.all_unerased();
+        let Unerased { pending: nodes, unreachable: down, .. } = self.all_unerased();
         let ask = async |node: NodeId| match node {
-            _ if node == self.identity.node => Some(is_done_here),
+            _ if node == self.identity.node => Some(is_done_here.clone()),
             _ if down.contains(&node) => None,
             _ => timeout(CALL_TIMEOUT, self.ask_to_erase(node, partition, index)).await.ok().flatten(),
         };
         let mut unerased = Unerased::default();
         for (node, is_done) in nodes.iter().zip(join_all(nodes.iter().map(|node| ask(*node))).await) {
-            unerased.pending.extend((is_done != Some(true)).then_some(node));
+            unerased.pending.extend((is_done != Some(Ok(true))).then_some(node));
             unerased.unreachable.extend(is_done.is_none().then_some(node));
+            if let Some(Err(reason)) = is_done {
+                unerased.failure = Some(format!("node {node}: {reason}"));
+            }
         }
         unerased
     }
 
     /// Returns `None` if the node does not respond.
-    async fn ask_to_erase(&self, node: NodeId, partition: PartitionId, index: u64) -> Option<bool> {
+    async fn ask_to_erase(&self, node: NodeId, partition: PartitionId, index: u64) -> Option<Result<bool, String>> {
         let peer = self.rpc.get(node).await.ok().filter(|peer| peer.version >= SINCE)?;
-        peer.erase(within(CALL_TIMEOUT), partition, index).await.ok()
+        match peer.version {
+            REASONS_SINCE.. => peer.try_erase(within(CALL_TIMEOUT), partition, index).await.ok(),
+            _ => peer.erase(within(CALL_TIMEOUT), partition, index).await.ok().map(Ok),
+        }
     }
 }
 
-/// Returns true if no file of this node has an entry of the partition before `index`.
-pub(crate) async fn here(member: &Arc<Member>, partition: PartitionId, index: u64) -> bool {
+/// Returns true if no file of this node has an entry of the partition before `index`. Fails if waiting is not enough.
+pub(crate) async fn here(member: &Arc<Member>, partition: PartitionId, index: u64) -> Result<bool, String> {
     let checked = async {
         let (member, permit) = (member.clone(), member.erasure_checks.clone().acquire_owned().await.ok()?);
         // In its own task, because rebuilding a checkpoint may take longer than any request.
@@ -71,9 +82,9 @@ pub(crate) async fn here(member: &Arc<Member>, partition: PartitionId, index: u6
             drop(permit);
             checked.inspect_err(|error| log_limit::CANNOT_ERASE.count(format_args!("partition {partition}: {error}")))
         });
-        task.await.ok()?.ok()
+        task.await.ok()
     };
-    timeout(CHECK_TIMEOUT, checked).await == Ok(Some(true))
+    timeout(CHECK_TIMEOUT, checked).await.ok().flatten().unwrap_or(Ok(false)).map_err(|error| error.to_string())
 }
 
 async fn check(member: Arc<Member>, partition: PartitionId, index: u64) -> io::Result<bool> {
@@ -82,7 +93,7 @@ async fn check(member: Arc<Member>, partition: PartitionId, index: u64) -> io::R
     for (directory, replica) in logs {
         match member.replicas.running(replica) {
             Some(replica) if replica.erase_before(index).await? => {}
-            Some(_) => return Ok(false),
+            Some(_) => return wait_unless_failed(&member, Some(partition)),
             None => unused.push((directory.clone(), member.replicas.slot(replica).is_none())),
         }
         directories.push(directory);
@@ -91,19 +102,37 @@ async fn check(member: Arc<Member>, partition: PartitionId, index: u64) -> io::R
     let rest = move || {
         let environment = member.replicas.environment();
         if crate::rejoin::set_aside::exist(&member) {
-            return Ok(false);
+            return Err(io::Error::other(
+                "it has set aside the data of its previous ID; delete the files that `quorate cluster health` names",
+            ));
         }
         for (directory, is_removed) in unused {
-            if has_log_files(&*environment.vfs, &directory)? {
-                if is_removed {
-                    log_limit::UNERASED_LOG.count(directory.display());
+            match has_log_files(&*environment.vfs, &directory)? {
+                true if is_removed => {
+                    let directory = directory.display();
+                    return Err(io::Error::other(format!(
+                        "a former replica has left files; if it was set aside, delete {directory}"
+                    )));
                 }
-                return Ok(false);
+                true => return wait_unless_failed(&member, Some(partition)),
+                false => {}
             }
         }
-        environment.engine.erase_journal(&member.journal, &directories, index)
+        // The journal is kept while any segment that it covers cannot be synced.
+        Ok(environment.engine.erase_journal(&member.journal, &directories, index)?
+            || wait_unless_failed(&member, None)?)
     };
     spawn_blocking(rest).await?
+}
+
+/// Returns false, or an error if this node's replica of the partition, or of any partition, has failed.
+fn wait_unless_failed(member: &Member, partition: Option<PartitionId>) -> io::Result<bool> {
+    let replicas = member.replicas.statuses();
+    let mut failed = replicas.iter().filter(|replica| replica.role == ReplicaRole::Failed);
+    match failed.any(|replica| partition.is_none_or(|id| id == replica.partition)) {
+        true => Err(io::Error::other("a replica has failed, and must be repaired first; see `quorate cluster health`")),
+        false => Ok(false),
+    }
 }
 
 /// Returns true if the directory of a log that is not open has any file.

@@ -1,6 +1,7 @@
 //! A node that is part of a cluster: its replicas, and its connections to the other nodes.
 
 use std::{
+    collections::BTreeMap,
     ops::Range,
     sync::{
         Arc,
@@ -10,7 +11,7 @@ use std::{
 };
 
 use parking_lot::MutexGuard;
-use quorate_cluster_config::{NodeConfig, NodeId};
+use quorate_cluster_config::{NodeConfig, NodeId, TopicId};
 use quorate_log_engine::JournalOptions;
 use quorate_raft::{DiskSpace, MetadataReplica};
 use tokio::{
@@ -27,7 +28,7 @@ use crate::{
         peer_status::PeerStatusTable,
     },
     identity::Identity,
-    peers::{Dialer, Directory, Keyring, NodeStatus, NodeTransport, RpcPool, VersionedStatus},
+    peers::{Dialer, Directory, KeyPlacement, Keyring, NodeStatus, NodeTransport, RpcPool, VersionedStatus},
     registry::{Cleaner, Replicas},
 };
 
@@ -65,6 +66,10 @@ pub struct Member {
     pub(crate) journal: JournalOptions,
     /// The permits for concurrent checks of erasure.
     pub(crate) erasure_checks: Arc<Semaphore>,
+    /// The last complete check of the keys of each indexed topic.
+    pub(crate) key_placements: parking_lot::Mutex<BTreeMap<TopicId, KeyPlacement>>,
+    /// True if this node had no metadata at startup, so that it may replace a lost one.
+    pub is_new: bool,
     /// True once all replicas have caught up with their leaders since startup.
     pub has_caught_up: AtomicBool,
     /// The latest status and report of each other node.

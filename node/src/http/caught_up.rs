@@ -7,7 +7,8 @@
 //!
 //! A node that has lost its disk returns with a new ID and no replicas, so nothing lags. It counts as caught up once
 //! the previous node at its address has been removed from the cluster, or its replicas have been rebuilt
-//! automatically. Neither the removal nor the rebuild depends on readiness.
+//! automatically. A new node may also replace one at another address, so it waits for each node that is down and has
+//! replicas. Neither the removal nor the rebuild depends on readiness.
 
 use std::{
     collections::BTreeMap,
@@ -36,7 +37,9 @@ pub(super) fn missing(member: &Member) -> Option<String> {
     if !member.replicas.all_started() || !member.is_current.load(Relaxed) {
         return Some("the node has not synchronized with its cluster since it started".to_owned());
     }
-    if let Some(why) = predecessor_remains(&member.metadata.state(), member.identity.node) {
+    if let Some(why) =
+        predecessor_remains(&member.metadata.state(), member.identity.node).or_else(|| replaced_remains(member))
+    {
         return Some(why);
     }
     let stays = member.metadata.state().node(member.identity.node).is_some_and(|row| row.leaving.is_none());
@@ -69,6 +72,16 @@ fn predecessor_remains(state: &MetadataState, node: NodeId) -> Option<String> {
         )
     };
     Some(format!("node {old} previously had this address, and its replicas are not rebuilt yet: {next}"))
+}
+
+/// Returns the same for a node at another address that this node may replace.
+fn replaced_remains(member: &Member) -> Option<String> {
+    let state = member.metadata.state();
+    let mut older = state.nodes().map(|row| row.id).filter(|node| member.is_new && *node < member.identity.node);
+    let old = older.find(|node| !member.peer_statuses.is_up(*node) && state.carries(*node))?;
+    Some(format!(
+        "this node is new, and node {old} is down with replicas that are not rebuilt yet: start it; if its data is permanently lost, run `quorate node remove {old} --dead`, after which that data cannot be used"
+    ))
 }
 
 /// Returns true if the next restart would cost the metadata group its majority only because `node` is not a voter yet.

@@ -119,6 +119,8 @@ catalog! {
             "Retained records from the committed offset to the last readable one; reported by the group's coordinator";
         CONSUMER_GROUP_MISSED_RECORDS: Gauge "consumer_group_missed_records" []
             "Records that were deleted after the committed offset of a group, summed over the groups that this node coordinates";
+        CONSUMER_GROUP_OFFSETS_BEYOND_END: Gauge "consumer_group_offsets_beyond_end" []
+            "Committed offsets beyond the end of their partition, where the group would skip new records; they have no lag series";
         SERIES_LEFT_OUT: Gauge "series_left_out" []
             "Topic and group series that are omitted because of the limit on their number";
         CONSUMER_GROUPS: Gauge "consumer_groups" []

@@ -31,6 +31,8 @@ pub(super) struct TopicSeries {
     lags: Vec<([String; 3], u64)>,
     /// Records that were deleted before a group had read them.
     missed: u64,
+    /// Committed offsets that have no lag, because they are beyond the end.
+    beyond_end: usize,
     pub(super) left_out: usize,
 }
 
@@ -47,16 +49,20 @@ impl TopicSeries {
         }
         let offsets = broker.coordinators.committed(member, SERIES_MAX);
         let offsets = Handle::current().block_on(async { tokio::time::timeout(OFFSETS_TIMEOUT, offsets).await });
-        let offsets = offsets.unwrap_or_default();
-        let behind =
-            offsets.offsets.iter().filter(|(_, id, offset)| retained.get(id).is_some_and(|range| *offset < range.end));
-        for (partition, gap) in Handle::current().block_on(member.record_ends(behind.map(|(_, id, _)| *id).collect())) {
+        let mut offsets = offsets.unwrap_or_default();
+        let unsettled =
+            offsets.offsets.iter().filter(|(_, id, offset)| retained.get(id).is_some_and(|range| *offset != range.end));
+        let ends = Handle::current().block_on(member.record_ends(unsettled.map(|(_, id, _)| *id).collect()));
+        let end = |id: &PartitionId| Some(ends.get(id)?.end.max(retained.get(id)?.end));
+        let beyond_end =
+            offsets.offsets.extract_if(.., |(_, id, offset)| end(id).is_some_and(|end| *offset > end)).count();
+        for (partition, gap) in ends {
             if let Some(range) = retained.get_mut(&partition).filter(|range| range.end <= gap.end) {
                 range.end = gap.start.max(range.start);
             }
         }
         let name = |topic| state.topic(topic).map(|row| row.name.to_string());
-        Self::of(name, sizes(&own), &offsets, &retained)
+        Self { beyond_end, ..Self::of(name, sizes(&own), &offsets, &retained) }
     }
 
     /// Returns the number of further series that the limit allows.
@@ -73,6 +79,7 @@ impl TopicSeries {
             samples.add(&catalog::CONSUMER_GROUP_LAG, &[group, topic, partition], *lag as f64);
         }
         samples.add(&catalog::CONSUMER_GROUP_MISSED_RECORDS, &[], self.missed as f64);
+        samples.add(&catalog::CONSUMER_GROUP_OFFSETS_BEYOND_END, &[], self.beyond_end as f64);
         samples.add(&catalog::SERIES_LEFT_OUT, &[], self.left_out as f64);
     }
 
@@ -105,7 +112,7 @@ impl TopicSeries {
         topics.truncate(SERIES_MAX / 2);
         lags.truncate(SERIES_MAX - 2 * topics.len());
         let left_out = wanted - 2 * topics.len() - lags.len();
-        Self { topics, lags, missed, left_out }
+        Self { topics, lags, missed, beyond_end: 0, left_out }
     }
 }
 

@@ -17,12 +17,12 @@ use quorate_protocol::{
     ConditionalProduce, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureInfo,
     ErasureRequest, FREE_FORM_GROUPS_SINCE, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse,
     GroupResponse, HealingRequest, HealingStatus, InTransaction, Isolation, KeyIndexInfo, KeyRequest, KeyResponse,
-    OffsetsRequest, OffsetsResponse, OutlookInfo, PartitionCountRequest, PartitionTransactions, PendingOffsetsRequest,
-    ProduceRequest, ProduceResponse, QuorateApi, RecoverRequest, ReleaseRequest, RemoveNodeRequest, RestorePeriod,
-    RestorePlan, RestoreRequest, RestoreTopicRequest, RestoredTopic, SecurityRequest, SecurityResponse,
-    SparseFetchResponse, TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest, TopicSelector, TopicsPage,
-    TopicsPageRequest, TopicsRequest, TopicsResponse, TransactionOffsets, TransactionRequest, TransactionResponse,
-    TrimRequest, TrimResponse, WithOptions,
+    OffsetsRequest, OffsetsResponse, OpenTransaction, OutlookInfo, PartitionCountRequest, PartitionTransactions,
+    PendingOffsetsRequest, ProduceRequest, ProduceResponse, QuorateApi, RecoverRequest, ReleaseRequest,
+    RemoveNodeRequest, RestorePeriod, RestorePlan, RestoreRequest, RestoreTopicRequest, RestoredTopic, SecurityRequest,
+    SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest,
+    TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse, TransactionOffsets,
+    TransactionRequest, TransactionResponse, TrimRequest, TrimResponse, WithOptions,
 };
 use tarpc::context::Context;
 use tokio::time::Instant;
@@ -268,6 +268,10 @@ impl QuorateApi for Server {
         partition: PartitionId,
     ) -> Result<PartitionTransactions, ApiError> {
         lookups::transactions(self.session.member()?, partition, work_until(context.deadline)).await
+    }
+
+    async fn replica_transactions(self, _: Context, partition: PartitionId) -> Result<Vec<OpenTransaction>, ApiError> {
+        lookups::replica_transactions(self.session.member()?, partition)
     }
 
     async fn fetch_any(self, context: Context, request: FetchAnyRequest) -> Result<FetchAnyResponse, ApiError> {

@@ -43,7 +43,9 @@ pub(crate) fn check<E>(
             TransactionOperation::Describe { .. } | TransactionOperation::List { .. } => require(Requirement::Known),
         },
         Call::PendingOffsets { request } => require(Requirement::Group(&request.group, GroupAccess::See)),
-        Call::PartitionTransactions { partition } => topic(partition.topic, TopicAccess::See),
+        Call::PartitionTransactions { partition } | Call::ReplicaTransactions { partition } => {
+            topic(partition.topic, TopicAccess::See)
+        }
         Call::Fetch { request } | Call::FetchSparse { request } | Call::FetchUncommitted { request } => {
             topic(request.topic, TopicAccess::Read)
         }
@@ -169,7 +171,7 @@ macro_rules! with_all_calls {
             CreateTopicWithOptions AlterTopicWithOptions TopicOptions FetchSparse Compact CompactionInfo Erasure
             TransactionsTopic CoordinateTransaction ProduceInTransaction CommitInTransaction FetchUncommitted PartitionTransactions
             PendingOffsets ReadKey ProduceIf KeyIndex Archive RestoreTopic Healing Restore RestorePeriods RestoreProgress Timeline
-            BackUpTopic RecordEnds)
+            BackUpTopic RecordEnds ReplicaTransactions)
     };
 }
 

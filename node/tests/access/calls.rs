@@ -156,6 +156,7 @@ fn on_topics(topic: TopicId) -> Vec<Sample> {
         sample(Call::ReleaseProducer { request: release }, WRITE, READ),
         sample(Call::Trim { request: TrimRequest { topic, partition, before: 0 } }, MANAGE, WRITE),
         sample(Call::RecordEnds { partitions: vec![PartitionId { topic, index: partition }] }, READ, &[]),
+        sample(Call::ReplicaTransactions { partition: PartitionId { topic, index: partition } }, MONITOR, &[]),
         sample(Call::BackUpTopic { topic }, MANAGE, WRITE),
         sample(Call::Timeline { request: TopicOptionsRequest { topic, min_metadata_index: 0 } }, READ, &[]),
         sample(Call::TopicOptions { request: TopicOptionsRequest { topic, min_metadata_index: 0 } }, READ, &[]),

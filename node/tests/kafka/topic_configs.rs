@@ -6,8 +6,9 @@ use quorate::{TopicAlteration, TopicName};
 use quorate_kafka_protocol::{
     ErrorCode,
     messages::{
-        CreateTopicsRequest, DescribeConfigsRequest, DescribeConfigsRequestResource, DescribeConfigsResponseConfig,
-        IncrementalAlterConfigsRequest, IncrementalAlterConfigsRequestConfig, IncrementalAlterConfigsRequestResource,
+        AlterConfigsRequest, AlterConfigsRequestResource, CreateTopicsRequest, DescribeConfigsRequest,
+        DescribeConfigsRequestResource, DescribeConfigsResponseConfig, IncrementalAlterConfigsRequest,
+        IncrementalAlterConfigsRequestConfig, IncrementalAlterConfigsRequestResource,
     },
 };
 use quorate_node::{Build, Levels};
@@ -149,4 +150,18 @@ async fn the_cleanup_policy_is_a_list_and_a_compacted_topic_loses_the_default_si
     let error = server.sdk().await.alter_topic(&TopicName::consumer_groups(), &compact).await.unwrap_err();
     assert!(error.to_string().contains("is a system topic"), "{error}");
     server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replacing_the_configs_of_an_event_store_adds_no_retention() {
+    let server = Server::start().await;
+    let mut client = Client::connect(&server.address).await;
+    assert_eq!(create(&mut client, "orders", &[("index.keys", "true")]).await.0, ErrorCode::NONE);
+    let resources =
+        vec![AlterConfigsRequestResource { resource_type: 2, resource_name: "orders".to_owned(), configs: Vec::new() }];
+    let altered = client.call(2, &AlterConfigsRequest { resources, validate_only: false }).await;
+    assert_eq!(altered.responses[0].error_code, ErrorCode::NONE);
+    for name in ["retention.ms", "retention.bytes"] {
+        assert_eq!(describe(&mut client, name).await.value.as_deref(), Some("-1"));
+    }
 }

@@ -104,7 +104,7 @@ pub struct ErasureRequest {
 /// The progress of a requested pass, up to the deletion of the old files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErasureInfo {
-    /// The state of compaction.
+    /// The state of compaction. Once the pass is complete, its `failure` is the reason why a node cannot delete its old files.
     pub compaction: CompactionInfo,
     /// True if the pass is complete.
     pub is_compacted: bool,

@@ -90,8 +90,8 @@ pub use topology::{
 };
 pub use transactions::{
     InTransaction, Isolation, OpenTransaction, PartitionTransactions, PendingOffsetsRequest, ProducerEpoch,
-    RECORD_ENDS_SINCE, TRANSACTIONS_SINCE, TransactionInfo, TransactionOffsets, TransactionOperation,
-    TransactionRequest, TransactionResponse, TransactionState, transaction_coordinator_of,
+    RECORD_ENDS_SINCE, REPLICA_TRANSACTIONS_SINCE, TRANSACTIONS_SINCE, TransactionInfo, TransactionOffsets,
+    TransactionOperation, TransactionRequest, TransactionResponse, TransactionState, transaction_coordinator_of,
 };
 pub use transport::{ArrivalMemory, MemoryClaim, MessageTransport, Timer};
 pub use trim::{TrimRequest, TrimResponse};

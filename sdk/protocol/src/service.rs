@@ -336,5 +336,10 @@ service! {
             drop(partitions);
             Ok(Vec::new())
         }
+        /// Since version 17: the transactions that have no outcome in the log of this node's replica. It needs no leader.
+        fn replica_transactions(_api, _context, partition: PartitionId) -> Vec<crate::OpenTransaction> {
+            _ = partition;
+            Ok(Vec::new())
+        }
     }
 }

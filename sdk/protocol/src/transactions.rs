@@ -15,6 +15,8 @@ use crate::{MemberId, coordinator_of};
 pub const TRANSACTIONS_SINCE: u16 = 14;
 /// The first protocol version that reports where the committed records of a partition end.
 pub const RECORD_ENDS_SINCE: u16 = 17;
+/// The first protocol version that lists the open transactions of any replica.
+pub const REPLICA_TRANSACTIONS_SINCE: u16 = 17;
 
 /// Returns the partition that coordinates a transactional id. The mapping is that of [`coordinator_of`].
 #[must_use]

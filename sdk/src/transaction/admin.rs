@@ -2,11 +2,12 @@
 
 use futures::future::try_join_all;
 use quorate_cluster_config::{
-    PartitionId, PartitionIndex, TopicId, TopicName, TransactionalId, limits::COORDINATOR_GROUPS,
+    NodeId, PartitionId, PartitionIndex, TopicId, TopicName, TransactionalId, limits::COORDINATOR_GROUPS,
 };
 use quorate_protocol::{
-    ApiError, ErrorCode, Isolation, OffsetQuery, OffsetsRequest, PartitionTransactions, TRANSACTIONS_SINCE,
-    TransactionInfo, TransactionOperation, TransactionRequest, TransactionResponse, transaction_coordinator_of,
+    ApiError, ErrorCode, Isolation, OffsetQuery, OffsetsRequest, OpenTransaction, PartitionTransactions,
+    REPLICA_TRANSACTIONS_SINCE, TRANSACTIONS_SINCE, TransactionInfo, TransactionOperation, TransactionRequest,
+    TransactionResponse, transaction_coordinator_of,
 };
 
 use crate::{admin::require_partition, client::Client, connection::NodeApi, error::Error, group::unexpected};
@@ -95,6 +96,26 @@ impl Client {
         let topic = self.topic(topic).await?;
         require_partition(&topic, partition)?;
         self.transactions_of(PartitionId { topic: topic.id, index: partition }).await
+    }
+
+    /// Lists the transactions that have no outcome in the replica on a node. A [recovery](Self::recover_partition) from that replica may
+    /// abort them in this partition only.
+    ///
+    /// # Errors
+    /// If the node does not respond in time, has no such replica, or runs an older build.
+    pub async fn replica_transactions(
+        &self,
+        partition: PartitionId,
+        node: NodeId,
+    ) -> Result<Vec<OpenTransaction>, Error> {
+        let call = self.call(format!("list the transactions of {}", self.router().topology().place(partition)));
+        let ask = |api: NodeApi, context| async move {
+            match api.version {
+                REPLICA_TRANSACTIONS_SINCE.. => api.replica_transactions(context, partition).await,
+                _ => Ok(Err(ApiError::new(ErrorCode::NotUpgraded, "the node runs an older build; upgrade it"))),
+            }
+        };
+        self.router().call_node(node, call, ask).await
     }
 
     /// Returns the offset at which a reader with this isolation currently stops: the last stable offset for

@@ -1,7 +1,10 @@
 //! The lag of consumer groups, from the offsets that nodes have reported. It needs no request per partition, so lists
 //! of groups use it.
 
-use std::{collections::HashMap, ops::Range};
+use std::{
+    collections::{BTreeMap, HashMap},
+    ops::Range,
+};
 
 use quorate::{Client, GroupInfo, Lag, PartitionId, PartitionInfo, ReplicaRole, TopicInfo};
 
@@ -17,13 +20,22 @@ impl RetainedOffsets {
     }
 
     /// Returns the offsets of a group's partitions, without those after their last committed record. That takes one request if the
-    /// group seems to lag.
+    /// group does not seem to be at the end. Returns none if it has committed an offset beyond the end, because its lag is then unknown.
     pub async fn readable_by(&self, client: &Client, group: &GroupInfo) -> Self {
         let mut readable: Self =
             group.committed.iter().filter_map(|(id, _)| Some((*id, self.0.get(id)?.clone()))).collect();
-        let behind: Vec<_> = self.lags(group).filter(|(_, records)| *records > 0).map(|(id, _)| id).collect();
-        if !behind.is_empty() {
-            for (id, gap) in client.record_ends(&behind).await.unwrap_or_default() {
+        let mut committed: BTreeMap<_, _> =
+            group.committed.iter().map(|(id, committed)| (*id, committed.offset)).collect();
+        committed.retain(|id, offset| self.0.get(id).is_some_and(|offsets| offsets.end != *offset));
+        if !committed.is_empty() {
+            for (id, gap) in client.record_ends(&Vec::from_iter(committed.keys().copied())).await.unwrap_or_default() {
+                if committed
+                    .get(&id)
+                    .zip(self.0.get(&id))
+                    .is_some_and(|(offset, offsets)| *offset > gap.end.max(offsets.end))
+                {
+                    return Self::default();
+                }
                 if let Some(offsets) = readable.0.get_mut(&id).filter(|offsets| offsets.end <= gap.end) {
                     offsets.end = gap.start;
                 }

@@ -3,13 +3,14 @@
 //! The views are pure functions of SDK responses; the CLI and the console render them as text or HTML. Applications
 //! read these fields, so field names must not change.
 //!
-//! Only the functions that reset a consumer group, find the last records of a topic or look up transactions send requests.
+//! Only the functions that take a client send requests.
 
 mod cluster;
 mod compaction;
 mod group;
 mod health;
 mod lag;
+mod leaders;
 mod misread;
 mod newest;
 mod node;
@@ -37,12 +38,13 @@ pub use group::{
 };
 pub use health::{ConditionView, Health, LastResort, Trouble};
 pub use lag::RetainedOffsets;
+pub use leaders::{check_leaders, drop_leaders_without_majority};
 pub use misread::Misread;
 pub use newest::{NewestError, Stamps, last_records, newest_records};
 pub use node::{AddedView, DrainedView, KeptView, NodeView, RemovedView};
 pub use record::RecordView;
 pub use record_parser::{RecordJsonError, parse_addressed_record, parse_record};
-pub use recovery::{OutlookView, RecoverView, SurvivorView, Verdict};
+pub use recovery::{OutlookView, RecoverView, RecoveryPlanView, SurvivorView, Verdict};
 pub use replica::{ReplicaState, ReplicaView};
 pub use reset::{ResetError, ResetOffsets, apply_reset, committed_offsets, plan_reset};
 pub use suggestion::unknown_name;
@@ -53,6 +55,7 @@ pub use topic::{
 pub use topic_options::{OptionView, size_limit_warning};
 pub use transactions::{
     OpenTransactionView, ParticipantView, TransactionView, open_transactions, participants, readable_offset,
+    transactions_at_risk,
 };
 
 /// Formats a number with a noun: `1 record`, `2 records`.

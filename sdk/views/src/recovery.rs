@@ -15,6 +15,16 @@ pub struct RecoverView {
     pub recovered: bool,
 }
 
+/// A recovery, with the transactions that it affects.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct RecoveryPlanView {
+    /// The partitions.
+    #[serde(flatten)]
+    pub recovery: RecoverView,
+    /// The transactions that may be aborted in a recovered partition even if they were committed elsewhere; `null` if unknown.
+    pub open_transactions: Option<Vec<crate::OpenTransactionView>>,
+}
+
 /// The recovery options for one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct OutlookView {

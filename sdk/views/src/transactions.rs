@@ -6,10 +6,10 @@ use std::{
     time::Duration,
 };
 
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use quorate::{
-    Client, Error, Isolation, OffsetQuery, PartitionId, PartitionIndex, PartitionInfo, TimeKind, TopicId, TopicInfo,
-    TopicName, TransactionInfo,
+    Client, Error, Isolation, OffsetQuery, OpenTransaction, OutlookInfo, PartitionId, PartitionIndex, PartitionInfo,
+    TimeKind, TopicId, TopicInfo, TopicName, TransactionInfo,
 };
 use serde::Serialize;
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -18,6 +18,7 @@ use crate::milliseconds;
 
 /// The maximum number of partitions that are queried concurrently.
 const PARTITIONS_ASKED_MAX: usize = 64;
+const AT_RISK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A transactional id and its latest transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -55,7 +56,7 @@ pub struct ParticipantView {
 }
 
 /// A transaction that holds back the readers of a partition.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, utoipa::ToSchema)]
 pub struct OpenTransactionView {
     /// The partition.
     pub partition: u32,
@@ -63,12 +64,20 @@ pub struct OpenTransactionView {
     pub last_stable_offset: u64,
     /// The offset of the transaction's first record.
     pub first_offset: u64,
-    /// The transactional id, or `null` if the user has no permission on it.
+    /// The transactional id, or `null` if its coordinator does not respond or the user has no permission on it.
     pub id: Option<String>,
     /// The producer id.
     pub producer_id: i64,
     /// The time at which that record arrived, in milliseconds since the Unix epoch.
     pub started_at_ms: i64,
+}
+
+impl std::fmt::Display for OpenTransactionView {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let id =
+            self.id.as_ref().map(|id| format!(" ({})", quorate_cluster_config::visible(id, ""))).unwrap_or_default();
+        write!(formatter, "the transaction of producer {}{id} from offset {}", self.producer_id, self.first_offset)
+    }
 }
 
 impl TransactionView {
@@ -127,11 +136,56 @@ pub async fn open_transactions(
     let led = partitions.iter().filter(|partition| partition.leader.is_some());
     let ids =
         led.map(|partition| (PartitionId { topic: topic.id, index: partition.index }, topic.name.clone())).collect();
-    let mut open: Vec<_> = open_in(client, ids, deadline).await.into_values().flatten().collect();
+    let open = open_in(client, ids, deadline).await.into_values().flatten().collect();
+    with_ids(open, client.unfinished_transactions(), timeout).await
+}
+
+/// Returns the transactions that a recovery from the first survivors may abort, or `None` if one of those does not list them in time.
+pub async fn transactions_at_risk(
+    client: &Client,
+    topic: &TopicName,
+    outlooks: &[OutlookInfo],
+) -> Option<Vec<OpenTransactionView>> {
+    let lost = outlooks.iter().filter(|outlook| !outlook.has_majority);
+    let survivors: Vec<_> =
+        lost.filter_map(|outlook| Some((outlook.partition, outlook.survivors.first()?.node))).collect();
+    let list = async {
+        if survivors.is_empty() || !may_have_transactions(client).await {
+            return Ok(Vec::new());
+        }
+        let topic = client.topic(topic).await?.id;
+        let asked = stream::iter(survivors).map(|(index, node)| async move {
+            let open = client.replica_transactions(PartitionId { topic, index }, node).await?;
+            Ok::<_, Error>(views(index, open.first().map_or(0, |oldest| oldest.first_offset), &open))
+        });
+        asked.buffered(PARTITIONS_ASKED_MAX).try_concat().await
+    };
+    let open = timeout_at(Instant::now() + AT_RISK_TIMEOUT, list).await.ok()?.ok()?;
+    Some(with_ids(open, client.transactions(), AT_RISK_TIMEOUT).await)
+}
+
+fn views(partition: u32, last_stable_offset: u64, open: &[OpenTransaction]) -> Vec<OpenTransactionView> {
+    let view = |&OpenTransaction { producer, first_offset, started_at_ms }| OpenTransactionView {
+        partition,
+        last_stable_offset,
+        first_offset,
+        id: None,
+        producer_id: producer.id,
+        started_at_ms,
+    };
+    open.iter().map(view).collect()
+}
+
+/// Adds the transactional ids, if the coordinators list them in time.
+async fn with_ids(
+    mut open: Vec<OpenTransactionView>,
+    list: impl Future<Output = Result<Vec<TransactionInfo>, Error>>,
+    timeout: Duration,
+) -> Vec<OpenTransactionView> {
     if !open.is_empty()
-        && let Ok(Ok(unfinished)) = timeout_at(Instant::now() + timeout, client.unfinished_transactions()).await
+        && let Ok(Ok(listed)) = timeout_at(Instant::now() + timeout, list).await
     {
-        let ids: HashMap<_, _> = unfinished.iter().map(|info| (info.producer.id, info.id.as_str())).collect();
+        let ids: HashMap<_, _> = listed.iter().map(|info| (info.producer.id, info.id.as_str())).collect();
         open.iter_mut().for_each(|view| view.id = ids.get(&view.producer_id).map(|id| (*id).to_owned()));
     }
     open
@@ -167,15 +221,7 @@ async fn open_in(
 ) -> BTreeMap<PartitionId, Vec<OpenTransactionView>> {
     let asked = stream::iter(partitions).map(|(id, name)| async move {
         let found = client.partition_transactions(&name, id.index).await.ok()?;
-        let views = found.open.iter().map(|open| OpenTransactionView {
-            partition: id.index,
-            last_stable_offset: found.last_stable_offset,
-            first_offset: open.first_offset,
-            id: None,
-            producer_id: open.producer.id,
-            started_at_ms: open.started_at_ms,
-        });
-        Some((id, views.collect()))
+        Some((id, views(id.index, found.last_stable_offset, &found.open)))
     });
     asked.buffer_unordered(PARTITIONS_ASKED_MAX).take_until(sleep_until(deadline)).filter_map(ready).collect().await
 }

@@ -85,6 +85,8 @@ pub(crate) struct ConsumeArgs {
     /// Read as a member of this consumer group, and commit the records that were printed
     #[arg(long, value_name = "GROUP", value_parser = Name::parse_group)]
     group: Option<Name>,
+    #[command(flatten)]
+    escapes: super::group::GroupEscapes,
     /// Print only the records with this key
     #[arg(long, value_name = "KEY", conflicts_with_all = ["partition", "group", "until", "any_replica", "uncommitted", "skip_unreadable"])]
     key: Option<OsString>,
@@ -122,7 +124,8 @@ pub(crate) struct ConsumeArgs {
     null: Option<String>,
 }
 
-pub(crate) async fn run(context: &Context, args: ConsumeArgs) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, mut args: ConsumeArgs) -> Result<(), Failure> {
+    args.group = args.group.map(|group| args.escapes.resolve(group));
     let by = args.by.kind(args.from.is_time() || args.until.is_some_and(From::is_time))?;
     check_positions(&args)?;
     let format = RecordFormat::select(context.format, args.format, RecordFormat::values())?;

@@ -33,7 +33,8 @@ pub(crate) struct DeleteArgs {
 }
 
 pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), Failure> {
-    let DeleteArgs { group: GroupArg { group }, topic, yes } = args;
+    let DeleteArgs { group, topic, yes } = args;
+    let group = group.name();
     if let Some(topic) = topic {
         if !yes {
             confirm::ask(

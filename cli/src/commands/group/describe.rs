@@ -32,7 +32,7 @@ pub(crate) struct DescribeArgs {
 
 pub(crate) async fn run(context: &Context, args: DescribeArgs) -> Result<(), Failure> {
     let client = context.connect().await?;
-    let group = context.within("fetching the group", client.group(&args.group.group)).await?;
+    let group = context.within("fetching the group", client.group(&args.group.name())).await?;
     let topics = context.within("fetching the topics", client.topics()).await?;
     let names: BTreeMap<TopicId, TopicName> = topics.into_iter().map(|topic| (topic.id, topic.name)).collect();
     // Partitions whose lag is not known by then are shown without it.

@@ -18,11 +18,38 @@ pub(crate) struct GroupArg {
     /// The consumer group; put -- before a name that starts with a dash
     #[arg(value_name = "GROUP", value_parser = Name::parse_group)]
     group: Name,
+    #[command(flatten)]
+    escapes: GroupEscapes,
+}
+
+impl GroupArg {
+    fn name(self) -> Name {
+        self.escapes.resolve(self.group)
+    }
+}
+
+/// The notation for NUL, which no argument can contain.
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct GroupEscapes {
+    /// Read \x00 in the name of the group as a NUL character, and \\ as a backslash
+    #[arg(long, requires = "group")]
+    escaped_group: bool,
+}
+
+impl GroupEscapes {
+    pub(super) fn resolve(self, group: Name) -> Name {
+        let parts: Vec<_> = group.as_str().split(r"\\").map(|part| part.replace(r"\x00", "\0")).collect();
+        Name::parse_group(&parts.join(r"\")).ok().filter(|_| self.escaped_group).unwrap_or(group)
+    }
 }
 
 /// Returns a group as the last argument of a recommended command.
 pub(super) fn last_argument(group: &Name) -> String {
     let end_of_options = if group.as_str().starts_with('-') { "-- " } else { "" };
+    if group.as_str().contains('\0') {
+        let escaped = group.as_str().replace('\\', r"\\").replace('\0', r"\x00");
+        return format!("--escaped-group {end_of_options}{}", shell_quoted(&escaped));
+    }
     format!("{end_of_options}{}", shell_quoted(group.as_str()))
 }
 

@@ -58,7 +58,8 @@ struct DryRunView {
 }
 
 pub(crate) async fn run(context: &Context, args: ResetArgs) -> Result<(), Failure> {
-    let ResetArgs { group: GroupArg { group }, topic, partition, to, by, yes, dry_run } = args;
+    let ResetArgs { group, topic, partition, to, by, yes, dry_run } = args;
+    let group = group.name();
     let by = by.kind(to.is_time())?;
     let not_done = format!("group {group} was not reset");
     if !yes && !dry_run {

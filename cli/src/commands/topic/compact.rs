@@ -35,7 +35,7 @@ then run this command. The tombstone, which contains the key, stays for delete.r
 freed disk blocks are not covered.
 
 A node that is down may still have the records, so the command names it and waits for it. It fails after --timeout, or \
-if a pass keeps failing for 30 seconds. The request remains in effect in both cases, and also after Ctrl-C.
+if a pass or the deletion of old files keeps failing for 30 seconds. The request remains in effect in both cases, and also after Ctrl-C.
 
 Examples:
   quorate topic compact users
@@ -119,8 +119,8 @@ async fn wait(context: &Context, name: &TopicName, job: &CompactionJob) -> Resul
                     }
                     if let Some(failure) = failing.check(&views, Instant::now()) {
                         return Err(Failure::message(format!(
-                            "cannot compact topic {name}, {failure}; the leader keeps retrying, check `quorate topic \
-                             describe {name}`"
+                            "cannot compact topic {name}, {failure}; {}",
+                            continues(name)
                         )));
                     }
                     state = describe(&views);
@@ -161,8 +161,9 @@ fn describe(views: &[ErasureView]) -> String {
 }
 
 fn failure(view: &ErasureView) -> Option<String> {
-    let reason = view.compaction.failure.as_ref().filter(|_| !view.is_compacted)?;
-    Some(format!("the pass in partition {} has failed: {reason}", view.partition))
+    let reason = view.compaction.failure.as_ref().filter(|_| !view.is_erased)?;
+    let step = if view.is_compacted { "deleting the old files of" } else { "the pass in" };
+    Some(format!("{step} partition {} has failed: {reason}", view.partition))
 }
 
 /// A detector of passes that keep failing.
@@ -222,5 +223,8 @@ mod tests {
         assert_eq!(failing.check(&retrying, late), None);
         assert_eq!(failing.check(&failed, late).as_deref(), Some("the pass in partition 2 has failed: disk full"));
         assert_eq!(describe(&failed), "0 of 1 partition compacted, the pass in partition 2 has failed: disk full");
+        let mut blocked = failed;
+        (blocked[0].is_compacted, blocked[0].is_erased) = (true, false);
+        assert!(failing.check(&blocked, late).is_some_and(|reason| reason.starts_with("deleting the old files")));
     }
 }

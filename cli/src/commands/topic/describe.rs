@@ -70,7 +70,10 @@ struct DescribedView {
 
 pub(crate) async fn run(context: &Context, args: DescribeArgs) -> Result<(), Failure> {
     let client = context.connect().await?;
-    let info = context.within("fetching the topic", client.topic(&args.topic.topic)).await?;
+    let mut info = context.within("fetching the topic", client.topic(&args.topic.topic)).await?;
+    context
+        .within("fetching the nodes", quorate_views::check_leaders(&client, std::slice::from_mut(&mut info)))
+        .await?;
     let options = context.within("fetching the topic", client.topic_options(&info)).await?;
     let view = TopicView::with_options(&info, &options, args.all_configs);
     options::warn_of_size_limit(&info.name, view.warning.as_ref());

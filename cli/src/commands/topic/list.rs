@@ -39,7 +39,8 @@ struct ListedView {
 
 pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), Failure> {
     let client = context.connect().await?;
-    let topics = context.within("fetching the topics", client.topics()).await?;
+    let mut topics = context.within("fetching the topics", client.topics()).await?;
+    context.within("fetching the nodes", quorate_views::check_leaders(&client, &mut topics)).await?;
     let shown = topics.iter().filter(|topic| args.all || !topic.name.is_system());
     let deadline = context.deadline();
     let listed = stream::iter(shown).map(async |topic| {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use quorate::{ArchiveRequest, Client, OutlookInfo, PartitionIndex, RestoreRequest, RestoreTopicRequest, TopicName};
 use quorate_cluster_config::moment;
-use quorate_views::{OutlookView, RecoverView, Verdict};
+use quorate_views::{OutlookView, RecoverView, RecoveryPlanView, Verdict, transactions_at_risk};
 
 use crate::args::TopicArg;
 use crate::context::Context;
@@ -67,6 +67,7 @@ pub(crate) async fn run(context: &Context, args: RecoverArgs) -> Result<(), Fail
         }
     }
     warn_if_archived(context, &client, name, &outlooks).await;
+    let open_transactions = transactions_at_risk(&client, name, &outlooks).await;
     let mut view = RecoverView::new(name, &outlooks);
     let mut decided = Ok(());
     if args.accept_data_loss {
@@ -81,9 +82,9 @@ pub(crate) async fn run(context: &Context, args: RecoverArgs) -> Result<(), Fail
         }
     }
     view.recovered = args.accept_data_loss;
-    context.show(&view)?;
-    decided?;
     let lost = view.partitions.iter().filter(|partition| partition.verdict == Verdict::Lost).count();
+    context.show(&RecoveryPlanView { recovery: view, open_transactions })?;
+    decided?;
     if args.accept_data_loss && lost > 0 {
         return Err(Failure::message(format!(
             "{lost} partitions of topic {name} have no replica left, start a node that has one; only if all of them are \
@@ -169,11 +170,11 @@ async fn recover(
     Ok(())
 }
 
-impl View for RecoverView {
+impl View for RecoveryPlanView {
     fn text(&self) -> String {
         let mut text = String::new();
         let mut recoverable = 0;
-        for view in &self.partitions {
+        for view in &self.recovery.partitions {
             let missing = nodes(&view.missing_nodes);
             match &view.verdict {
                 Verdict::Healthy => {
@@ -207,6 +208,15 @@ impl View for RecoverView {
                             "  kept: offsets {high_watermark} to {last}, which may never have been acknowledged"
                         );
                     }
+                    if self.open_transactions.is_none() {
+                        text.push_str(
+                            "  its open transactions could not be listed; the node logs those that it aborts\n",
+                        );
+                    }
+                    for open in self.open_transactions.iter().flatten().filter(|open| open.partition == view.partition)
+                    {
+                        _ = writeln!(text, "  may be aborted, even if committed elsewhere: {open}");
+                    }
                     if *damaged {
                         _ = writeln!(
                             text,
@@ -226,7 +236,7 @@ impl View for RecoverView {
                 }
             }
         }
-        text.push_str(match (self.recovered, recoverable) {
+        text.push_str(match (self.recovery.recovered, recoverable) {
             (true, _) => "`quorate topic describe TOPIC` shows the recoveries",
             (false, 0) => "nothing to recover",
             (false, _) => {

@@ -83,7 +83,7 @@ async fn content(caller: &Caller, group: &str, fields: &Fields) -> Result<(Name,
                 (part.links(|from| format!("{}?from={from}", address(&name))))
             }
         }
-        @if may_manage { div #actions data-live { (actions(&group)) } }
+        @if may_manage { div #actions data-live { (actions(&group, &names)) } }
     };
     Ok((name, content))
 }
@@ -196,7 +196,10 @@ fn short(member: &MemberInfo) -> String {
     member.id.to_string().chars().take(ID_SIGNS).collect()
 }
 
-fn actions(group: &GroupInfo) -> Markup {
+fn actions(group: &GroupInfo, names: &BTreeMap<TopicId, TopicName>) -> Markup {
+    let mut unread: BTreeSet<_> = group.committed.iter().map(|(id, _)| id.topic).collect();
+    let has_several = unread.len() > 1 || !group.members.is_empty();
+    group.members.iter().flat_map(|member| &member.assigned).for_each(|id| _ = unread.remove(&id.topic));
     let address = address(&group.name);
     html! {
         p.actions.row {
@@ -205,6 +208,14 @@ fn actions(group: &GroupInfo) -> Markup {
                 a.button.quiet href=(format!("{address}/delete")) data-dialog { "Delete…" }
             } @else {
                 span.muted { "To reset or delete the group, stop its members first." }
+            }
+        }
+        @if has_several && !unread.is_empty() {
+            p.note {
+                "Delete the offsets of a topic that the group no longer reads:"
+                @for topic in unread.iter().filter_map(|id| names.get(id)) {
+                    " " a href=(format!("{address}/delete?topic={topic}")) data-dialog { (topic) }
+                }
             }
         }
     }
@@ -216,9 +227,16 @@ pub(super) async fn delete(caller: Caller, Path(group): Path<String>, fields: Fi
 }
 
 async fn delete_group(caller: &Caller, group: &str, fields: &Fields) -> Result<Response, Problem> {
-    let group = caller.client.group(&named(group)?).await?;
+    let mut group = caller.client.group(&named(group)?).await?;
+    let (topic, mut action) =
+        (fields.raw("topic").map(topics::named).transpose()?, format!("Delete group {}", group.name));
+    if let Some(topic) = &topic {
+        let id = caller.client.topic(topic).await?.id;
+        group.committed.retain(|(partition, _)| partition.topic == id);
+        action = format!("Delete the offsets of group {} in topic {topic}", group.name);
+    }
     let danger = Danger {
-        action: format!("Delete group {}", group.name),
+        action,
         consequences: html! {
             p {
                 "This deletes the group's committed offsets for " (count(group.committed.len() as u64, "partition"))
@@ -228,13 +246,16 @@ async fn delete_group(caller: &Caller, group: &str, fields: &Fields) -> Result<R
         name: group.name.to_string(),
         loses_records: false,
         seen: seen(&group),
-        keep: Vec::new(),
+        keep: topic.iter().map(|topic| ("topic".into(), topic.to_string())).collect(),
         back: address(&group.name),
     };
     if let Some(page) = danger.ask(caller, Section::Groups, fields) {
         return Ok(page);
     }
-    caller.client.delete_group(&group.name).await?;
+    match &topic {
+        Some(topic) => _ = caller.client.delete_offsets(&group.name, topic).await?,
+        None => caller.client.delete_group(&group.name).await?,
+    }
     Ok(layout::go_to("/console/groups"))
 }
 

@@ -8,7 +8,7 @@ use axum::{
 };
 use maud::{Markup, html};
 use quorate::{OffsetQuery, PartitionIndex, PartitionInfo, ReplicaInfo, TopicInfo, TopicRight};
-use quorate_views::{OpenTransactionView, open_transactions};
+use quorate_views::{OpenTransactionView, check_leaders, open_transactions};
 
 use super::{ReplicaHealth, Tab, address, compaction, named, state::reason};
 use crate::{
@@ -44,7 +44,8 @@ pub(in crate::console) async fn show(
 }
 
 async fn partitions(shared: &Shared, caller: &Caller, topic: &str, fields: &Fields) -> Result<Response, Problem> {
-    let topic = caller.client.topic(&named(topic)?).await?;
+    let mut topic = caller.client.topic(&named(topic)?).await?;
+    check_leaders(&caller.client, std::slice::from_mut(&mut topic)).await?;
     let may_manage = Rights::of(caller).await?.on_topic(TopicRight::Manage, &topic.name) && !topic.name.is_system();
     let rates = shared.watch.history(|history| history.rates.of_one(topic.id));
     let records: Vec<_> = rates.iter().map(|rate| rate.map(|rate| rate.records)).collect();

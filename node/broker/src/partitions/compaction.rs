@@ -77,7 +77,7 @@ pub async fn erasure(
         return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }
     let young_from = Some(status.clean_to).filter(|clean_to| is_compacted && *clean_to < request.ticket.end_offset);
-    let Unerased { pending, unreachable } = if is_compacted {
+    let Unerased { pending, unreachable, failure } = if is_compacted {
         member.erase(id, status.purge_index).await
     } else {
         // After a change of the policy, the request would never be served.
@@ -88,7 +88,11 @@ pub async fn erasure(
         // In an idle partition, a follower may not know yet that the pass is committed.
         replica.raft().heartbeat().await;
     }
-    Ok(ErasureInfo { compaction: info(member, status), is_compacted, young_from, pending, unreachable })
+    let mut compaction = info(member, status);
+    if is_compacted {
+        compaction.failure = failure;
+    }
+    Ok(ErasureInfo { compaction, is_compacted, young_from, pending, unreachable })
 }
 
 fn leading(replica: Arc<PartitionReplica>, id: PartitionId) -> Result<Arc<PartitionReplica>, ApiError> {

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use quorate_cluster_config::PartitionId;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::{Member, peers::KeyPlacement};
 use quorate_protocol::{ApiError, ErrorCode};
 use quorate_raft::PartitionReplica;
 
@@ -13,22 +13,19 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 /// The bytes of a key that a response or a message shows.
 pub(crate) const SHOWN_KEY_BYTES_MAX: usize = 256;
 
-/// Fails if the index has found a key of another partition. Other keys are then likely to be misplaced, too.
-pub(crate) async fn reject_misplaced(
-    replica: &PartitionReplica,
-    id: PartitionId,
-    partitions: Option<u32>,
-) -> Result<(), ApiError> {
-    let Some(partitions) = partitions else { return Ok(()) };
-    let Some(offset) = replica.key_index_status(partitions).await.ok().and_then(|status| status.misplaced) else {
-        return Ok(());
-    };
-    let message = format!(
-        "the key index is unusable, because the key at offset {offset} of partition {} belongs to another partition; copy the \
-             records to a new topic with the default partitioner",
-        id.index
-    );
-    Err(ApiError::new(ErrorCode::InvalidRequest, message))
+/// Fails if a key of an indexed topic may have records outside its partition.
+pub(crate) async fn reject_misplaced(member: &Member, id: PartitionId, partitions: u32) -> Result<(), ApiError> {
+    match if partitions > 1 { member.key_placement(id.topic).await } else { KeyPlacement::Correct } {
+        KeyPlacement::Correct => Ok(()),
+        KeyPlacement::Indexing => Err(ApiError::new(ErrorCode::NotReady, "the key index is being built; try again")),
+        KeyPlacement::Misplaced { partition: PartitionId { index, .. }, offset } => {
+            let message = format!(
+                "the key index is unusable, because the key at offset {offset} of partition {index} belongs to another partition; \
+                 copy the records to a new topic with the default partitioner"
+            );
+            Err(ApiError::new(ErrorCode::InvalidRequest, message))
+        }
+    }
 }
 
 /// Returns the error for a request that has timed out without an effect. It says `otherwise` unless the index is the cause.

@@ -127,12 +127,21 @@ pub async fn transactions(
     confirmed_end(&replica, id, deadline).await?;
     // Read in this order, so that the last stable offset is not beyond the end.
     let (last_stable_offset, open) = (replica.stable_end(), replica.open_transactions());
-    let open = open.into_iter().map(|open| OpenTransaction {
-        producer: ProducerEpoch { id: open.producer_id, epoch: open.epoch },
-        first_offset: open.first_offset,
-        started_at_ms: open.started_at_ms,
-    });
-    Ok(PartitionTransactions { last_stable_offset, end_offset: replica.high_watermark(), open: open.collect() })
+    Ok(PartitionTransactions {
+        last_stable_offset,
+        end_offset: replica.high_watermark(),
+        open: open.iter().map(describe).collect(),
+    })
+}
+
+/// Lists the transactions whose outcome a recovery from this node's replica would lack. It needs no leader.
+pub fn replica_transactions(member: &Member, id: PartitionId) -> Result<Vec<OpenTransaction>, ApiError> {
+    Ok(find(member, id)?.unmarked_transactions().iter().map(describe).collect())
+}
+
+fn describe(open: &quorate_raft::OpenTransaction) -> OpenTransaction {
+    let producer = ProducerEpoch { id: open.producer_id, epoch: open.epoch };
+    OpenTransaction { producer, first_offset: open.first_offset, started_at_ms: open.started_at_ms }
 }
 
 /// Lists the producers that a partition knows.

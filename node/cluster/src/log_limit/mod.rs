@@ -35,10 +35,6 @@ pub static CANNOT_ACCEPT: Kind =
 /// A failure while this node erases deleted records. The client's next poll retries.
 pub(crate) static CANNOT_ERASE: Kind =
     Kind::new(|times, error| tracing::warn!(%error, times, "cannot erase deleted records from the files of this node"));
-/// The files of a replica that was set aside, while a client waits for the erasure of its partition.
-pub(crate) static UNERASED_LOG: Kind = Kind::new(|times, directory| {
-    tracing::warn!(%directory, times, "a former replica may have deleted records; if it was set aside, delete its directory to complete the erasure");
-});
 
 /// One kind of rate-limited log line.
 #[derive(Debug)]

@@ -16,9 +16,13 @@ use crate::{
 
 /// The kind of condition under which a node rejects appends, but still serves reads and trims.
 const DISK_FULL: &str = "disk_full";
+const ALL_FAILED: &str = "all_replicas_failed";
 /// The kinds of conditions that prevent a whole node from serving clients. Other nodes may still serve them.
 const CANNOT_SERVE: [&str; 6] =
-    [DISK_FULL, "disk_stalled", "storage_failed", "metadata_stopped", "all_replicas_failed", "client_connections_full"];
+    [DISK_FULL, "disk_stalled", "storage_failed", "metadata_stopped", ALL_FAILED, "client_connections_full"];
+
+/// The number of further client certificates below which a node warns.
+const CLIENT_KEYS_WARNING: usize = 5_000;
 
 impl Member {
     /// Builds this node's report for the other nodes.
@@ -43,7 +47,9 @@ impl Member {
 
     /// Like [`Member::cannot_serve`], for clients that only read and trim.
     pub fn cannot_serve_readers(&self) -> Option<String> {
-        self.obstacles().find(|condition| condition.kind != DISK_FULL).map(|condition| condition.message)
+        // Disks tend to fill together, and administrators must still reach a node to delete data.
+        let is_full = |kind: &str| kind == DISK_FULL || kind == ALL_FAILED && !self.replicas.out_of_space().is_empty();
+        self.obstacles().find(|condition| !is_full(&condition.kind)).map(|condition| condition.message)
     }
 
     fn obstacles(&self) -> impl Iterator<Item = Condition> {
@@ -62,6 +68,7 @@ impl Member {
             self.clock_wrong(),
             self.listener_missing(),
             self.copy_started(),
+            self.client_keys_full(),
             removals::condition(self),
             exposure::condition(self),
             certificate_expiry::condition(self),
@@ -128,6 +135,12 @@ impl Member {
         Some(Condition { unhealthy: false, ..self.unhealthy("duplicate_node", message) })
     }
 
+    fn client_keys_full(&self) -> Option<Condition> {
+        let message = "the cluster is near or at its limit of registered and revoked certificates, at which tls.client_ca authenticates nobody; register its certificates as tokens, and remove that setting";
+        (self.config.tls.client_ca.is_some() && self.metadata.state().client_keys_left() < CLIENT_KEYS_WARNING)
+            .then(|| Condition { unhealthy: false, ..self.unhealthy("client_keys", message.to_owned()) })
+    }
+
     fn replicas_failed(&self) -> Option<Condition> {
         let (failed, all) = self.with_status(failed)?;
         let Failed { partition, reason, count } = failed?;
@@ -138,10 +151,9 @@ impl Member {
         let (kind, message) = match (count, all) {
             (1, false) => ("replicas_failed", format!("one of its replicas has failed: {which}")),
             (_, false) => ("replicas_failed", format!("{count} of its replicas have failed, including {which}")),
-            (_, true) => (
-                "all_replicas_failed",
-                format!("all of its replicas have failed (is its disk mounted?), including {which}"),
-            ),
+            (_, true) => {
+                (ALL_FAILED, format!("all of its replicas have failed (is its disk mounted?), including {which}"))
+            }
         };
         Some(self.unhealthy(kind, message))
     }

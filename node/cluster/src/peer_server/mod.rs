@@ -16,7 +16,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::StreamExt;
-use quorate_cluster_config::{Address, NodeId, PartitionId, ReplicaId, limits};
+use quorate_cluster_config::{Address, NodeId, PartitionId, ReplicaId, TopicId, limits};
 use quorate_metadata::{AuditRecord, Join, MetadataCommand, MetadataReply, PeersRow};
 use quorate_protocol::{AnonymousClient, MessageTransport, admission::Proof};
 use quorate_raft::{GroupProgress, LogTail, StepProgress};
@@ -37,8 +37,8 @@ use crate::{
     net::{Listener, Stream},
     peer_keys::{discovery, tls_migration},
     peers::{
-        Admission, Findings, Hello, Joined, Listeners, Machine, NodeReport, PeerFailure, Purpose, Rejoin, Secured,
-        StepRequest, VersionedStatus, Vitals,
+        Admission, Findings, Hello, Joined, KeyPlacement, Listeners, Machine, NodeReport, PeerFailure, Purpose, Rejoin,
+        Secured, StepRequest, VersionedStatus, Vitals,
         api::{PeerApi, PeerApiRequest, SeedKeys},
         handshake::Caller,
     },
@@ -321,9 +321,18 @@ impl PeerApi for PeerServer {
         Ok(on_request::here(self.member()?, &to).await)
     }
 
-    async fn erase(self, _: Context, partition: PartitionId, index: u64) -> bool {
-        let Ok(member) = self.member() else { return false };
+    async fn erase(self, context: Context, partition: PartitionId, index: u64) -> bool {
+        self.try_erase(context, partition, index).await == Ok(true)
+    }
+
+    async fn try_erase(self, _: Context, partition: PartitionId, index: u64) -> Result<bool, String> {
+        let Ok(member) = self.member() else { return Ok(false) };
         erasure::here(member, partition, index).await
+    }
+
+    async fn key_placements(self, _: Context, topics: BTreeSet<TopicId>) -> BTreeMap<PartitionId, KeyPlacement> {
+        let Ok(member) = self.member() else { return BTreeMap::new() };
+        Box::pin(member.own_key_placements(&topics)).await
     }
 
     async fn incomplete_replicas(self, _: Context, replicas: Vec<ReplicaId>) -> Result<Vec<ReplicaId>, PeerFailure> {

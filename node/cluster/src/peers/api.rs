@@ -8,7 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use quorate_cluster_config::{Address, ClusterId, Name, NodeId, NodeKey, PartitionId, ReplicaId};
+use quorate_cluster_config::{Address, ClusterId, Name, NodeId, NodeKey, PartitionId, ReplicaId, TopicId};
 use quorate_metadata::{AuditRecord, Join, Levels, MetadataCommand, MetadataReply, MoveRow, PeersRow};
 use quorate_protocol::{AnonymousClient, Carrier, Condition, Payload, ReplicaRole, admission::Proof};
 use quorate_raft::{GroupProgress, LogTail, Members, StepProgress};
@@ -217,6 +217,22 @@ pub(crate) struct StepRequest {
     pub metadata_index: u64,
 }
 
+/// The result of checking that each key is in its partition. That of a topic is the maximum over its partitions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum KeyPlacement {
+    /// No misplaced key was found.
+    Correct,
+    /// The records are not indexed yet.
+    Indexing,
+    /// A retained record has a key of another partition.
+    Misplaced {
+        /// The partition that has the record.
+        partition: PartitionId,
+        /// Its offset.
+        offset: u64,
+    },
+}
+
 /// The error response to a peer request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum PeerFailure {
@@ -329,6 +345,10 @@ pub(crate) trait PeerApi {
     async fn rejoin(request: Rejoin) -> Result<(Joined, PeersRow), PeerFailure>;
     /// Since version 17: returns the offsets after the last committed record on the node's replicas of these partitions.
     async fn record_ends(partitions: BTreeSet<PartitionId>) -> BTreeMap<PartitionId, Range<u64>>;
+    /// Since version 17: checks the keys in those partitions of these topics that the node leads.
+    async fn key_placements(topics: BTreeSet<TopicId>) -> BTreeMap<PartitionId, KeyPlacement>;
+    /// Since version 17: like `erase`, but fails with the reason if waiting is not enough.
+    async fn try_erase(partition: PartitionId, index: u64) -> Result<bool, String>;
 }
 
 impl Carrier for PeerApiRequest {
@@ -367,7 +387,7 @@ pub(crate) type SeedKeys = BTreeMap<NodeId, NodeKey>;
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
-    use quorate_cluster_config::{TopicId, limits};
+    use quorate_cluster_config::limits;
 
     use super::*;
 

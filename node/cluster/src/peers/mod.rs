@@ -24,7 +24,7 @@ pub(crate) mod trust;
 pub(crate) mod vitals;
 
 pub use announcement::Announcement;
-pub use api::{Admission, Joined, Machine, NodeStatus, PeerFailure, ReplicaStatus, shortened};
+pub use api::{Admission, Joined, KeyPlacement, Machine, NodeStatus, PeerFailure, ReplicaStatus, shortened};
 pub(crate) use api::{
     Findings, Hello, LeaderHint, Listeners, NodeReport, PeerApiClient, StepRequest, Survey, VersionedStatus,
 };

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use futures::future::join;
+use futures::future::join3;
 use quorate_cluster_config::{GroupId, PartitionId, ReplicaId};
 use quorate_raft::PartitionReplica;
 use tokio::time::{Instant, sleep};
@@ -58,7 +58,7 @@ fn find_indexed(member: &Member) -> Vec<Indexed> {
 
 /// Indexes new records, merges runs, and deletes the indexes that are no longer needed.
 pub(crate) async fn keep_key_indexes(member: Arc<Member>) {
-    join(index_records(&member), merge_runs(&member)).await;
+    join3(index_records(&member), merge_runs(&member), super::key_placement::keep_current(&member)).await;
 }
 
 async fn index_records(member: &Arc<Member>) {

@@ -3,6 +3,7 @@
 
 pub(crate) mod compaction;
 pub(crate) mod key_indexes;
+mod key_placement;
 pub(crate) mod maintenance;
 pub(crate) mod open_transactions;
 pub(crate) mod orphan_learners;

@@ -190,5 +190,8 @@ impl Run {
             (serde_json::from_str::<Value>(&listed).unwrap()[0]["lag"] == total && sum as u64 == total).then_some(())
         })
         .await;
+        self.sdk.reset_group(&group(), &[(offsets[0].0, Some(1 << 40))]).await.unwrap();
+        assert!(self.get("/v1/groups").await.1.contains(r#""lag":null"#));
+        eventually(async || self.get("/metrics").await.1.contains("group_offsets_beyond_end 1.0").then_some(())).await;
     }
 }

@@ -166,6 +166,12 @@ impl PartitionReplica {
         self.machine.inspect(|committed| committed.transactions.open().to_vec())
     }
 
+    /// The transactions without a marker in this replica's whole log, oldest first.
+    #[must_use]
+    pub fn unmarked_transactions(&self) -> Vec<OpenTransaction> {
+        self.machine.tracker().state().transactions().open().to_vec()
+    }
+
     /// The producers in this replica's log, by id.
     #[must_use]
     pub fn producers(&self) -> Vec<ProducerStatus> {

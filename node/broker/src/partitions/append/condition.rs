@@ -60,6 +60,7 @@ impl Checked {
                     "a condition applies to one key, but the records have several keys or none; give all the same key";
                 ApiError::new(ErrorCode::InvalidRequest, message)
             })?;
+            reject_misplaced(member, id, partitions).await?;
             Ok::<_, AppendRejection>((partitions, key))
         };
         let (partitions, key) = match validated.await {
@@ -74,7 +75,6 @@ impl Checked {
         let ticket = match timeout_at(deadline, self.replica.check_key(partitions, &key, expected, &self.header)).await
         {
             Ok(Ok(KeyCheck::Holds(term, turn))) => {
-                reject_misplaced(&self.replica, id, Some(partitions)).await?;
                 let (kind, time_ms) = (AppendKind::Conditional { term, supported }, self.replica.now_ms());
                 self.submit(kind, turn, time_ms, Instant::now() + ADMISSION_MAX).await?
             }

@@ -149,6 +149,9 @@ async fn a_recovery_that_may_have_lost_records_aborts_the_open_transaction() {
     put(&client, &mut transaction, &orders(), "lost").await;
     lost.iter().for_each(|node| cluster.kill(*node).unwrap());
     cluster.heal();
+    let partition = quorate::PartitionId { topic: client.topic(&orders()).await.unwrap().id, index: 0 };
+    let at_risk = client.replica_transactions(partition, quorate::NodeId(survivor.into())).await.unwrap();
+    assert_eq!(at_risk.iter().map(|open| open.first_offset).collect::<Vec<_>>(), [0]);
     until(async || {
         let outlook = client.outlook(&orders()).await.unwrap_or_default();
         let found = outlook.iter().find(|outlook| outlook.partition == 0 && !outlook.has_majority);

@@ -1,0 +1,105 @@
+//! Finds indexed topics that have a key outside its partition, where a read of the key would miss it.
+//!
+//! Leaders reject such records, so only those from before the index matter. Each node asks all leaders before it first uses the index,
+//! and then in the background. A partition without a leader keeps its last result, so that it does not block the others.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::future::{join, join_all};
+use quorate_cluster_config::{GroupId, PartitionId, TopicId};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use crate::{
+    Member,
+    peers::{KeyPlacement, within},
+};
+
+/// The first peer version that has the request.
+const SINCE: u16 = 17;
+const INDEX_TIMEOUT: Duration = Duration::from_millis(500);
+const PEER_TIMEOUT: Duration = Duration::from_secs(1);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+
+impl Member {
+    /// Returns the placement of the keys in all partitions of an indexed topic.
+    pub async fn key_placement(&self, topic: TopicId) -> KeyPlacement {
+        let known = || self.key_placements.lock().get(&topic).copied().unwrap_or(KeyPlacement::Indexing);
+        if known() != KeyPlacement::Correct {
+            Box::pin(self.refresh_key_placements(&[topic].into())).await;
+        }
+        known()
+    }
+
+    /// Returns the placement in those partitions of the topics that this node leads, unless their index has failed.
+    pub(crate) async fn own_key_placements(&self, topics: &BTreeSet<TopicId>) -> BTreeMap<PartitionId, KeyPlacement> {
+        let (mut found, deadline) = (BTreeMap::new(), Instant::now() + INDEX_TIMEOUT);
+        for replica in self.replicas.all_running().iter() {
+            let GroupId::Partition(id) = replica.raft().group_id() else { continue };
+            if !topics.contains(&id.topic) || replica.check_leader().is_err() {
+                continue;
+            }
+            let check = async {
+                let Some(partitions) = self.indexed_partitions(id) else { return Some(KeyPlacement::Indexing) };
+                replica.index_keys_to(partitions, replica.high_watermark()).await.ok()?;
+                let misplaced = replica.key_index_status(partitions).await.ok()?.misplaced;
+                Some(
+                    misplaced.map_or(KeyPlacement::Correct, |offset| KeyPlacement::Misplaced { partition: id, offset }),
+                )
+            };
+            let placement = timeout_at(deadline, check).await.unwrap_or(Some(KeyPlacement::Indexing));
+            found.extend(placement.map(|placement| (id, placement)));
+        }
+        found
+    }
+
+    async fn refresh_key_placements(&self, topics: &BTreeSet<TopicId>) {
+        let ask = |node| async move {
+            let peer = self.rpc.get(node).await.ok().filter(|peer| peer.version >= SINCE)?;
+            peer.key_placements(within(PEER_TIMEOUT), topics.clone()).await.ok()
+        };
+        let nodes: Vec<_> = self.peer_statuses.up().iter().map(|peer| peer.node).collect();
+        let asked = join_all(nodes.into_iter().map(|node| timeout(PEER_TIMEOUT, ask(node))));
+        let (mut found, responses) = join(self.own_key_placements(topics), asked).await;
+        found.extend(responses.into_iter().flatten().flatten().flatten());
+        let mut known = self.key_placements.lock();
+        for topic in topics.iter().copied().filter(|topic| self.metadata.state().topic_options(*topic).has_key_index())
+        {
+            let partitions = found.range(PartitionId { topic, index: 0 }..=PartitionId { topic, index: u32::MAX });
+            match (partitions.map(|(_, placement)| *placement).max(), known.get(&topic)) {
+                (None | Some(KeyPlacement::Indexing), _) => {}
+                (_, Some(KeyPlacement::Misplaced { partition, .. })) if !found.contains_key(partition) => {}
+                (Some(placement), _) => _ = known.insert(topic, placement),
+            }
+        }
+    }
+}
+
+/// Refreshes the results for the topics of this node's replicas, and forgets one as soon as its index is removed.
+pub(super) async fn keep_current(member: &Arc<Member>) {
+    let refresh = async {
+        loop {
+            sleep(REFRESH_INTERVAL).await;
+            let (state, replicas) = (member.metadata.state(), member.replicas.statuses());
+            let mut topics: BTreeSet<_> = replicas.iter().map(|replica| replica.partition.topic).collect();
+            topics.retain(|id| {
+                state.topic_options(*id).has_key_index()
+                    && state.topic(*id).is_some_and(|topic| topic.config.partitions > 1)
+            });
+            if !topics.is_empty() {
+                member.refresh_key_placements(&topics).await;
+            }
+        }
+    };
+    let forget = async {
+        let mut applied = member.metadata.applied_end();
+        while applied.changed().await.is_ok() {
+            let state = member.metadata.state();
+            member.key_placements.lock().retain(|topic, _| state.topic_options(*topic).has_key_index());
+        }
+    };
+    join(refresh, forget).await;
+}
