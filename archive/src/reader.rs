@@ -178,7 +178,7 @@ impl Reader {
     }
 
     /// Reads entries from `start` on, at most `bytes_max` bytes beyond the first. It waits only for the first block, and downloads
-    /// as many later ones as the `budget` allows.
+    /// as many later ones as the `budget` allows, or none if `bytes_max` is 0.
     ///
     /// # Errors
     /// If that block cannot be read.
@@ -218,7 +218,7 @@ impl Reader {
             fits
         };
         let cache = &self.archives.caches.blocks;
-        if first[skipped..].iter().all(&mut add) {
+        if first[skipped..].iter().all(&mut add) && bytes_max > 0 {
             cache.release(blocks.remove(0).key());
             let mut is_reading = true;
             let count = BLOCKS_AHEAD * budget.step(2 * BLOCK_BYTES) / (2 * BLOCK_BYTES);

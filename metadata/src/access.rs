@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::MetadataState;
 
+/// The level that introduces append-only permissions.
+pub(crate) const APPEND_GRANTS: u32 = 12;
 /// The permissions of an administrator.
 pub(crate) const EVERYTHING: &[Grant] = &[Grant::Cluster(ClusterRight::Admin)];
 
@@ -77,6 +79,12 @@ pub struct Rights<'a> {
 }
 
 impl MetadataState {
+    /// Returns true if all nodes support [`Grant::append`].
+    #[must_use]
+    pub fn allows_append_grants(&self) -> bool {
+        self.level() >= APPEND_GRANTS
+    }
+
     /// Returns the permissions of a user, ignoring token scopes.
     #[must_use]
     pub fn rights_of_user(&self, user: &Name) -> Option<Rights<'_>> {
@@ -139,6 +147,7 @@ impl Rights<'_> {
         let access = self.greatest(|grant| match grant {
             Grant::Cluster(ClusterRight::Admin) => Some(TopicAccess::Manage),
             Grant::Cluster(ClusterRight::Monitor) => Some(TopicAccess::See),
+            _ if let Some(topics) = grant.appended_topics() => topics.holds(topic).then_some(TopicAccess::See),
             Grant::Topics(right, topics) => topics.holds(topic).then_some(match right {
                 TopicRight::Read => TopicAccess::Read,
                 TopicRight::Write => TopicAccess::Write,
@@ -147,6 +156,12 @@ impl Rights<'_> {
             Grant::Groups(..) => None,
         });
         access.unwrap_or(TopicAccess::Hidden)
+    }
+
+    /// Returns true if the client may do what this level adds. An append-only permission allows writes without the level below.
+    #[must_use]
+    pub fn allow(self, topic: &TopicName, needed: TopicAccess) -> bool {
+        self.on_topic(topic) >= needed || needed == TopicAccess::Write && self.hold(&Grant::append(topic.into()))
     }
 
     /// Returns the access level on the consumer group with this name, whether or not it exists.

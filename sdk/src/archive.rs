@@ -16,6 +16,21 @@ fn not_upgraded() -> ApiError {
 }
 
 impl Client {
+    /// Returns the part of a tiered partition that has left its leader's disk.
+    ///
+    /// # Errors
+    /// If the leader does not respond in time, or runs an older build.
+    pub async fn tiers(&self, partition: crate::PartitionId) -> Result<crate::Tiers, Error> {
+        let call = self.call(format!("read the size of {}", self.router().topology().place(partition)));
+        let ask = |api: crate::connection::NodeApi, context| async move {
+            match api.version {
+                quorate_protocol::TIERS_SINCE.. => api.tiers(context, partition).await,
+                _ => Ok(Err(ApiError::new(ErrorCode::NotUpgraded, "the leader runs an older build; upgrade it"))),
+            }
+        };
+        self.router().call_leader(partition.topic, partition.index, call, ask).await
+    }
+
     /// Changes or checks the archive, and returns its status. It does not wait for a round or a verification.
     ///
     /// # Errors

@@ -75,8 +75,8 @@ pub use quorate_protocol::{
     NodeState, OffsetQuery, OpenTransaction, OutlookInfo, OwnRights, PartitionInfo, PartitionTransactions,
     PassProgress, PeersInfo, PeersState, Problem, ProducerEpoch, RecoveryInfo, ReplicaInfo, ReplicaRole, RestorePeriod,
     RestorePlan, RestoreRequest, RestoreTopicRequest, RestoredOffsets, RestoredTopic, SecurityInfo, ServeFrom,
-    SurvivorInfo, TasksResponse as Tasks, Tls, TopicInfo, TransactionInfo, TransactionState, UserInfo, coordinator_of,
-    transaction_coordinator_of,
+    SurvivorInfo, TasksResponse as Tasks, Tiers, Tls, TopicInfo, TransactionInfo, TransactionState, UserInfo,
+    coordinator_of, transaction_coordinator_of,
 };
 #[doc(hidden)]
 pub use quorate_protocol::{

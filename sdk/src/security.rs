@@ -336,6 +336,9 @@ async fn ask(
     request: SecurityRequest,
 ) -> Result<Result<SecurityResponse, ApiError>, RpcError> {
     let (since, subject) = match request {
+        _ if request.grants().iter().any(|grant| grant.appended_topics().is_some()) => {
+            (quorate_protocol::APPEND_GRANTS_SINCE, "has no append permission")
+        }
         _ if request.grants().iter().any(|grant| grant.transactional_ids().is_some()) => {
             (quorate_protocol::TRANSACTIONS_SINCE, "does not support transactions")
         }

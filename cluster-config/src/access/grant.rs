@@ -12,8 +12,10 @@ const GROUP_MARK: &str = "group:";
 
 /// The prefix that marks a transactional id.
 const TRANSACTION_MARK: &str = "transaction:";
+/// The prefix of the stream pattern of an append-only permission.
+const APPEND_MARK: &str = "append:";
 
-/// One permission on a resource: `read shop/orders`, `manage shop/*`, `read group:billing`, `write transaction:billing-*`,
+/// One permission on a resource: `read shop/orders`, `append logs/*`, `manage shop/*`, `read group:billing`, `write transaction:billing-*`,
 /// `monitor`, `admin`.
 ///
 /// Applications match on this enum, so it gets no further variant: see [`Grant::transactions`].
@@ -36,12 +38,14 @@ enum StoredGrant {
     Topics(TopicRight, TopicPattern),
     Groups(GroupRight, #[serde(deserialize_with = "NamePattern::deserialize_group")] NamePattern),
     Transactions(#[serde(deserialize_with = "NamePattern::deserialize_group")] NamePattern),
+    Append(TopicPattern),
 }
 
 impl From<Grant> for StoredGrant {
     fn from(grant: Grant) -> Self {
         match (grant.transactional_ids().cloned(), grant) {
             (Some(ids), _) => Self::Transactions(ids),
+            (None, grant) if let Some(topics) = grant.appended_topics() => Self::Append(topics),
             (None, Grant::Cluster(right)) => Self::Cluster(right),
             (None, Grant::Topics(right, topics)) => Self::Topics(right, topics),
             (None, Grant::Groups(right, groups)) => Self::Groups(right, groups),
@@ -56,6 +60,7 @@ impl From<StoredGrant> for Grant {
             StoredGrant::Topics(right, topics) => Self::Topics(right, topics),
             StoredGrant::Groups(right, groups) => Self::Groups(right, groups),
             StoredGrant::Transactions(ids) => Self::transactions(ids),
+            StoredGrant::Append(topics) => Self::append(topics),
         }
     }
 }
@@ -65,7 +70,7 @@ impl From<StoredGrant> for Grant {
 pub enum GrantError {
     /// The permission is unknown.
     #[error(
-        "{found:?} is not a valid permission: use read, write or manage with a topic, such as 'read shop/*', write \
+        "{found:?} is not a valid permission: use read, append, write or manage with a topic, such as 'read shop/*', write \
         with a transactional id, such as 'write transaction:billing-*', or monitor, or admin"
     )]
     Unknown {
@@ -118,11 +123,31 @@ impl Grant {
         }
     }
 
+    /// Returns the permission to write records to these topics, but not to read any. It is represented like [`Grant::transactions`].
+    #[must_use]
+    pub fn append(TopicPattern { stream, topic }: TopicPattern) -> Self {
+        Self::Topics(
+            TopicRight::Write,
+            TopicPattern { stream: NamePattern::Prefix(format!("{APPEND_MARK}{stream}")), topic },
+        )
+    }
+
+    /// Returns the topics of an append-only permission, or `None` for any other permission.
+    #[must_use]
+    pub fn appended_topics(&self) -> Option<TopicPattern> {
+        let Self::Topics(_, TopicPattern { stream: NamePattern::Prefix(marked), topic }) = self else { return None };
+        Some(TopicPattern { stream: NamePattern::parse(marked.strip_prefix(APPEND_MARK)?).ok()?, topic: topic.clone() })
+    }
+
     /// Returns true if this permission implies `other`.
     #[must_use]
     pub fn holds(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Cluster(ClusterRight::Admin), _) => true,
+            _ if let Some(topics) = self.appended_topics() => {
+                other.appended_topics().is_some_and(|others| topics.covers(&others))
+            }
+            _ if let Some(others) = other.appended_topics() => self.holds(&Self::Topics(TopicRight::Write, others)),
             _ if self.transactional_ids().is_some() != other.transactional_ids().is_some() => false,
             (Self::Cluster(right), Self::Cluster(other)) => right >= other,
             (Self::Topics(right, topics), Self::Topics(other, others)) => right >= other && topics.covers(others),
@@ -157,11 +182,14 @@ impl Grant {
         }
         let topics = match right {
             "read" => TopicRight::Read,
-            "write" => TopicRight::Write,
+            "write" | "append" => TopicRight::Write,
             "manage" => TopicRight::Manage,
             _ => return Err(GrantError::Unknown { found: text.to_owned() }),
         };
         let object = object.ok_or_else(|| GrantError::NoObject { right: right.to_owned() })?;
+        if right == "append" {
+            return Ok(Self::append(TopicPattern::parse(object)?));
+        }
         if let Some(ids) = object.strip_prefix(TRANSACTION_MARK) {
             return match topics {
                 TopicRight::Write => Ok(Self::transactions(NamePattern::parse_group(ids)?)),
@@ -194,6 +222,7 @@ impl fmt::Display for Grant {
             return formatter.pad(&format!("write {TRANSACTION_MARK}{ids}"));
         }
         match self {
+            _ if let Some(topics) = self.appended_topics() => formatter.pad(&format!("append {topics}")),
             Self::Cluster(right) => right.fmt(formatter),
             Self::Topics(right, topics) => formatter.pad(&format!("{right} {topics}")),
             Self::Groups(right, groups) => formatter.pad(&format!("{right} {GROUP_MARK}{groups}")),

@@ -167,3 +167,21 @@ fn a_permission_on_transactional_ids_is_unrelated_to_those_on_topics_and_groups(
         assert!(other.transactional_ids().is_none() && !ids.holds(&other) && !other.holds(&ids), "{other}");
     }
 }
+
+#[test]
+fn append_is_part_of_write_and_includes_nothing_else() {
+    for (held, wanted, holds) in [
+        ("append sh*/or*", "append shop/orders", true),
+        ("write shop/*", "append shop/orders", true),
+        ("append shop/orders", "append shop2/orders", false),
+        ("append */*", "append _quorate/audit", false),
+        ("append */*", "read orders", false),
+        ("append */*", "write orders", false),
+        ("append */*", "write transaction:a", false),
+        ("read */*", "append orders", false),
+        ("write transaction:*", "append orders", false),
+    ] {
+        let grant = Grant::parse(held).unwrap();
+        assert_eq!((grant.to_string().as_str(), grant.holds(&wanted.parse().unwrap())), (held, holds), "{wanted}");
+    }
+}

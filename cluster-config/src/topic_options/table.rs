@@ -197,7 +197,7 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
         REMOTE_STORAGE_ENABLE,
         Boolean,
         "Whether the topic is tiered: records beyond the local retention are read from the archive. It requires \
-             the archive, excludes compaction and index.keys, and cannot be turned off again.",
+             the archive, excludes compaction, and cannot be turned off again.",
         Implemented,
     )
     .default("false"),

@@ -36,8 +36,8 @@ impl TopicOptions {
             false if was_tiered => {
                 "stays tiered, because records may exist only in the archive; to keep new records on disk, remove its local limits"
             }
-            true if self.is_compacted() || self.has_key_index() => {
-                "can be neither compacted nor indexed by key; such topics keep all records on disk, and are only backed up"
+            true if self.is_compacted() => {
+                "cannot be compacted; such topics keep all records on disk, and are only backed up"
             }
             true if !self.is_archived() => "needs the archive for its old records; omit archive=false",
             _ => return Ok(()),

@@ -143,6 +143,12 @@ impl KeyIndex {
         state.index_files.iter().map(|index_file| index_file.misplaced).fold(state.misplaced, Option::max)
     }
 
+    /// The first offset whose rows are in no file.
+    #[must_use]
+    pub fn files_end(&self) -> u64 {
+        self.state.lock().files_end()
+    }
+
     /// Returns true once the index is damaged or no longer wanted.
     pub fn is_retired(&self) -> bool {
         self.is_retired.load(Relaxed)
@@ -180,8 +186,13 @@ impl KeyIndex {
 
     /// Writes the recent rows as a file, if they have reached half their limit. Blocks.
     pub fn flush(&self) -> io::Result<()> {
+        self.flush_to(0)
+    }
+
+    /// The same, and also if some of them are before `offset`.
+    pub fn flush_to(&self, offset: u64) -> io::Result<()> {
         let _flushing = self.flushing.lock();
-        if !self.is_filled_to(2) {
+        if !self.is_filled_to(2) && self.files_end() >= offset.min(self.end()) {
             return Ok(());
         }
         let state = self.state.lock();

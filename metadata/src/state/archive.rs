@@ -150,6 +150,11 @@ impl MetadataState {
     }
 
     pub(super) fn check_tiering(&self, before: &TopicOptions, after: &TopicOptions) -> Result<(), MetadataRefusal> {
+        if after.is_tiered() && after.has_key_index() && self.tracks_backup().is_err() {
+            return Err(MetadataRefusal::InvalidConfig(
+                "a tiered topic cannot have a key index until all nodes are upgraded".to_owned(),
+            ));
+        }
         if after.is_tiered() && !before.is_tiered() && self.archive.schedule.is_none() {
             return Err(MetadataRefusal::InvalidConfig(
                 "a tiered topic needs the archive; run `quorate archive enable` first".to_owned(),

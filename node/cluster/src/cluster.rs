@@ -188,6 +188,7 @@ impl Cluster {
         environment.clock = clock.clone();
         let member = Arc::new(Member {
             is_new: metadata.state().node(identity.node).is_none(),
+            indexing: parking_lot::Mutex::default(),
             key_placements: parking_lot::Mutex::default(),
             identity,
             space: environment.space.clone(),

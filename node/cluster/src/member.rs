@@ -11,7 +11,7 @@ use std::{
 };
 
 use parking_lot::MutexGuard;
-use quorate_cluster_config::{NodeConfig, NodeId, TopicId};
+use quorate_cluster_config::{NodeConfig, NodeId, PartitionId, TopicId};
 use quorate_log_engine::JournalOptions;
 use quorate_raft::{DiskSpace, MetadataReplica};
 use tokio::{
@@ -68,6 +68,8 @@ pub struct Member {
     pub(crate) erasure_checks: Arc<Semaphore>,
     /// The last complete check of the keys of each indexed topic.
     pub(crate) key_placements: parking_lot::Mutex<BTreeMap<TopicId, KeyPlacement>>,
+    /// The partitions whose key index this node still builds from the archive.
+    pub(crate) indexing: parking_lot::Mutex<Vec<PartitionId>>,
     /// True if this node had no metadata at startup, so that it may replace a lost one.
     pub is_new: bool,
     /// True once all replicas have caught up with their leaders since startup.

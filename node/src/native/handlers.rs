@@ -20,7 +20,7 @@ use quorate_protocol::{
     OffsetsRequest, OffsetsResponse, OpenTransaction, OutlookInfo, PartitionCountRequest, PartitionTransactions,
     PendingOffsetsRequest, ProduceRequest, ProduceResponse, QuorateApi, RecoverRequest, ReleaseRequest,
     RemoveNodeRequest, RestorePeriod, RestorePlan, RestoreRequest, RestoreTopicRequest, RestoredTopic, SecurityRequest,
-    SecurityResponse, SparseFetchResponse, TasksResponse, TimestampRequest, TopicInfo, TopicOptionsRequest,
+    SecurityResponse, SparseFetchResponse, TasksResponse, Tiers, TimestampRequest, TopicInfo, TopicOptionsRequest,
     TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse, TransactionOffsets,
     TransactionRequest, TransactionResponse, TrimRequest, TrimResponse, WithOptions,
 };
@@ -156,10 +156,19 @@ impl QuorateApi for Server {
     }
 
     async fn produce_if(self, context: Context, request: ConditionalProduce) -> Result<ProduceResponse, ApiError> {
-        let checked = self.check(request.request, None)?;
-        // Boxed, to keep the future of all other requests small.
-        Ok(Box::pin(checked.append_if(self.session.member()?, request.last_offset, work_until(context.deadline)))
-            .await?)
+        self.append_if(request, true, work_until(context.deadline)).await
+    }
+
+    async fn produce_if_first_attempt(
+        self,
+        context: Context,
+        request: ConditionalProduce,
+    ) -> Result<ProduceResponse, ApiError> {
+        self.append_if(request, false, work_until(context.deadline)).await
+    }
+
+    async fn tiers(self, context: Context, partition: PartitionId) -> Result<Tiers, ApiError> {
+        Box::pin(lookups::archived_part(self.session.member()?, partition, work_until(context.deadline))).await
     }
 
     async fn read_key(self, context: Context, request: KeyRequest) -> Result<KeyResponse, ApiError> {

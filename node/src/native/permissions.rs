@@ -23,7 +23,10 @@ pub(crate) fn check<E>(
     let mut topic = |id, access| require(Requirement::Topic { id, named: None, access });
     match call {
         Call::Produce { request } => topic(request.topic, TopicAccess::Write),
-        Call::ProduceIf { request } => topic(request.request.topic, TopicAccess::Write),
+        // `Server::append_if` also requires the permission to read.
+        Call::ProduceIf { request } | Call::ProduceIfFirstAttempt { request } => {
+            topic(request.request.topic, TopicAccess::Write)
+        }
         Call::ReadKey { request } => topic(request.partition.topic, TopicAccess::Read),
         Call::KeyIndex { partition } => topic(partition.topic, TopicAccess::See),
         Call::ProduceInTransaction { request } => {
@@ -43,9 +46,9 @@ pub(crate) fn check<E>(
             TransactionOperation::Describe { .. } | TransactionOperation::List { .. } => require(Requirement::Known),
         },
         Call::PendingOffsets { request } => require(Requirement::Group(&request.group, GroupAccess::See)),
-        Call::PartitionTransactions { partition } | Call::ReplicaTransactions { partition } => {
-            topic(partition.topic, TopicAccess::See)
-        }
+        Call::PartitionTransactions { partition }
+        | Call::ReplicaTransactions { partition }
+        | Call::Tiers { partition } => topic(partition.topic, TopicAccess::See),
         Call::Fetch { request } | Call::FetchSparse { request } | Call::FetchUncommitted { request } => {
             topic(request.topic, TopicAccess::Read)
         }
@@ -171,7 +174,7 @@ macro_rules! with_all_calls {
             CreateTopicWithOptions AlterTopicWithOptions TopicOptions FetchSparse Compact CompactionInfo Erasure
             TransactionsTopic CoordinateTransaction ProduceInTransaction CommitInTransaction FetchUncommitted PartitionTransactions
             PendingOffsets ReadKey ProduceIf KeyIndex Archive RestoreTopic Healing Restore RestorePeriods RestoreProgress Timeline
-            BackUpTopic RecordEnds ReplicaTransactions)
+            BackUpTopic RecordEnds ReplicaTransactions ProduceIfFirstAttempt Tiers)
     };
 }
 

@@ -3,8 +3,8 @@
 use std::{pin::pin, sync::Arc, time::Duration};
 
 use futures::StreamExt;
-use quorate_cluster_config::{TransactionalId, limits};
-use quorate_metadata::{MetadataState, TopicRow};
+use quorate_cluster_config::{Name, TopicId, TransactionalId, limits};
+use quorate_metadata::{MetadataState, TopicAccess, TopicRow};
 use quorate_node_broker::{
     access,
     coordinators::Connection,
@@ -17,9 +17,12 @@ use quorate_node_broker::{
     transactions::Writer,
 };
 use quorate_node_cluster::net::Stream;
-use quorate_protocol::{ApiError, ClientProtocol, ProduceRequest, QuorateApi, QuorateApiRequest, QuorateApiResponse};
+use quorate_protocol::{
+    ApiError, ClientProtocol, ConditionalProduce, ProduceRequest, ProduceResponse, QuorateApi, QuorateApiRequest,
+    QuorateApiResponse, has_key, with_private_key,
+};
 use tarpc::server::{BaseChannel, Channel, serve as serve_with};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::{
     log,
@@ -120,7 +123,9 @@ impl Server {
         // users, like that of a cluster without authentication.
         let state = self.session.member()?.metadata.state();
         let records = match request {
-            QuorateApiRequest::ProduceIf { request } => request.request.batch.len(),
+            QuorateApiRequest::ProduceIf { request } | QuorateApiRequest::ProduceIfFirstAttempt { request } => {
+                request.request.batch.len()
+            }
             request => append_of(request).map_or(0, |(append, _)| append.batch.len()),
         };
         self.session.account.charge_request(&state, records);
@@ -133,11 +138,37 @@ impl Server {
         |state, topic| self.session.access.sees(state, topic)
     }
 
+    pub(super) async fn append_if(
+        &self,
+        request: ConditionalProduce,
+        may_be_retry: bool,
+        deadline: Instant,
+    ) -> Result<ProduceResponse, ApiError> {
+        // The outcome reveals whether the key exists. A check that passes would be audited as a read.
+        if self.lacks_read(request.request.topic)? {
+            let read = access::Requirement::Topic { id: request.request.topic, named: None, access: TopicAccess::Read };
+            self.session.access.check(&self.session.member()?.metadata.state(), read)?;
+        }
+        let checked = self.check(request.request, None)?;
+        // Boxed, to keep the future of all other requests small.
+        Ok(Box::pin(checked.append_if(self.session.member()?, request.last_offset, may_be_retry, deadline)).await?)
+    }
+
+    fn lacks_read(&self, topic: TopicId) -> Result<bool, ApiError> {
+        let state = self.session.member()?.metadata.state();
+        Ok(state.topic(topic).is_some_and(|topic| self.session.access.on_topic(&state, topic) < TopicAccess::Read))
+    }
+
     pub(super) fn check(
         &self,
-        append: ProduceRequest,
+        mut append: ProduceRequest,
         id: Option<TransactionalId>,
     ) -> Result<append::Checked, append::AppendRejection> {
+        // With another writer's idempotency key, the response would confirm a guess of its records.
+        if has_key(&append.batch) && self.lacks_read(append.topic)? {
+            append.batch =
+                with_private_key(append.batch, self.session.access.identity().user().map_or("", Name::as_str));
+        }
         let writer = id.map(|id| Writer { id, adds: true });
         append::check(self.session.member()?, &self.session, append, append::Author::Sdk(self.version), writer, None)
     }

@@ -71,7 +71,7 @@ async fn a_quota_delays_appends_and_neither_loses_nor_fails_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_stays_in_its_group_while_its_client_is_throttled() {
     let closed = Closed::start(1).await;
-    let (bob, group) = (closed.client("bob", &["manage *", "read group:*"]).await, name("app"));
+    let (bob, group) = (closed.client("bob", &["manage orders", "read group:*"]).await, name("app"));
     let topic = TopicName::parse("orders").unwrap();
     bob.create_topic(&topic, TopicConfig { partitions: 20, replication_factor: 1, ..TopicConfig::default() })
         .await

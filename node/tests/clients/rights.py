@@ -36,7 +36,7 @@ def test(folder, cluster, kept, work):
     listed = tools.ok("AclCommand", "--list", "--topic", topic)
     judge.expect(listed.count(f"principal=User:{user}, host=*, operation=WRITE") == 1, f"one ACL should be listed: {listed.strip()}")
     rights = [row["right"] for row in json.loads(cluster.run("grant", "list", user, "--output", "json"))]
-    judge.compare("given by kafka-acls", [f"write {topic}"], "listed by quorate", rights)
+    judge.compare("given by kafka-acls", [f"append {topic}"], "listed by quorate", rights)
     expect_writing(True)
     code, printed = tools.run("AclCommand", "--add", "--deny-principal", f"User:{user}", "--operation", "Read", "--topic", topic)
     judge.expect("DENY ACLs are not supported" in printed, f"a denial is answered with {code}: {printed.strip()}")

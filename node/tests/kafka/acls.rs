@@ -118,7 +118,7 @@ async fn rights_are_given_listed_and_taken_back_in_the_same_words() {
     for _ in 0..2 {
         let created = create(&mut client, &asked).await;
         assert!(created.iter().all(|(code, _)| *code == ErrorCode::NONE), "{created:?}");
-        let expected = ["read shop/or*", "write orders", "manage orders", "read group:billing"];
+        let expected = ["read shop/or*", "append orders", "manage orders", "read group:billing"];
         assert_eq!(rights(&server).await, expected);
     }
     for version in 1..=3 {

@@ -15,16 +15,40 @@
 //!
 //! A retry must compute the same values, even with a later build, so this encoding must never change.
 
-use quorate_record::{ProducerStamp, Record};
+use bytes::Bytes;
+use quorate_record::{ProducerStamp, Record, crc32c, verify_crc};
 use ring::digest::{Context, SHA256, digest};
 
 /// The first producer id that stands for a key. The cluster counts the ids that it gives out from 0 on.
 const KEYS_FROM: i64 = 1 << 62;
+/// The positions of two fields in the header of a batch.
+const CHECKSUM: std::ops::Range<usize> = 17..21;
+const PRODUCER_ID: std::ops::Range<usize> = 43..51;
 
 /// Returns true if this id of a producer stands for an idempotency key.
 #[must_use]
 pub fn is_key(producer_id: i64) -> bool {
     producer_id >= KEYS_FROM
+}
+
+/// Returns true if an encoded batch has an idempotency key.
+#[must_use]
+pub fn has_key(batch: &[u8]) -> bool {
+    batch.get(PRODUCER_ID).is_some_and(|id| is_key(i64::from_be_bytes(start(id))))
+}
+
+/// Replaces the idempotency key of a valid batch by one that depends on a user name, too.
+#[must_use]
+pub fn with_private_key(batch: Bytes, user: &str) -> Bytes {
+    if !has_key(&batch) || verify_crc(&batch).is_err() {
+        return batch;
+    }
+    let (id, mut batch) =
+        (stamp_of_key(&[&batch[PRODUCER_ID], user.as_bytes()].concat(), &[]).producer_id, Vec::from(batch));
+    batch[PRODUCER_ID].copy_from_slice(&id.to_be_bytes());
+    let checksum = crc32c(&batch[CHECKSUM.end..]);
+    batch[CHECKSUM].copy_from_slice(&checksum.to_be_bytes());
+    batch.into()
 }
 
 /// The stamp of a batch with these records and this idempotency key.

@@ -31,6 +31,7 @@ pub mod scram;
 mod security;
 mod service;
 mod socket_path;
+mod tiers;
 pub mod tls;
 mod topic_options;
 mod topology;
@@ -66,7 +67,7 @@ pub use handshake::{
 };
 pub use healing::{HEALING_SINCE, HealingRequest, HealingStatus, NodeHealing};
 pub use health::Problem;
-pub use idempotency::{is_key, stamp_of_key};
+pub use idempotency::{has_key, is_key, stamp_of_key, with_private_key};
 pub use key_streams::{ConditionalProduce, KEY_STREAMS_SINCE, KeyIndexInfo, KeyRequest, KeyResponse};
 pub use login::{LOGIN_HASH, connect_client_as, receive_login_message, send_login_message};
 pub use membership::{AddNodeRequest, Departure, RemoveNodeRequest};
@@ -77,10 +78,12 @@ pub use produce::{APPEND_TIMES_SINCE, ProduceRequest, ProduceResponse, ReleaseRe
 pub use recovery::{MetadataRecoveryInfo, MissingInfo, OutlookInfo, RecoverRequest, RecoveryInfo, SurvivorInfo};
 pub use restore::{RESTORE_PLANS_SINCE, RestorePeriod, RestorePlan, RestoreRequest};
 pub use security::{
-    CredentialInfo, OwnRights, PeersInfo, PeersState, SecurityInfo, SecurityRequest, SecurityResponse, UserInfo,
+    APPEND_GRANTS_SINCE, CredentialInfo, OwnRights, PeersInfo, PeersState, SecurityInfo, SecurityRequest,
+    SecurityResponse, UserInfo,
 };
 pub use service::{QuorateApi, QuorateApiClient, QuorateApiRequest, QuorateApiResponse, ServeQuorateApi, Served};
 pub use socket_path::SocketPath;
+pub use tiers::{TIERS_SINCE, Tiers};
 pub use tls::{Fingerprint, FingerprintError, Tls};
 pub use topic_options::{TOPIC_OPTIONS_SINCE, TopicOptionsRequest, WithOptions};
 pub use topology::{

@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{AnonymousClients, FREE_FORM_GROUPS_SINCE, Fingerprint};
 
+/// The first protocol version that has append-only permissions.
+pub const APPEND_GRANTS_SINCE: u16 = 17;
+
 /// A security request. New variants must be added at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SecurityRequest {
@@ -167,7 +170,7 @@ impl SecurityResponse {
     #[must_use]
     pub fn for_version(mut self, version: u16) -> Self {
         let lists: Vec<&mut Vec<Grant>> = match &mut self {
-            _ if version >= crate::TRANSACTIONS_SINCE => Vec::new(),
+            _ if version >= APPEND_GRANTS_SINCE => Vec::new(),
             Self::Users(users) => (users.iter_mut())
                 .flat_map(|UserInfo { grants, credentials, .. }| {
                     credentials.iter_mut().filter_map(|credential| credential.only.as_mut()).chain([grants])
@@ -179,7 +182,9 @@ impl SecurityResponse {
         };
         for grants in lists {
             grants.retain(|grant| {
-                grant.transactional_ids().is_none() && (version >= FREE_FORM_GROUPS_SINCE || !grant.is_free_form())
+                grant.appended_topics().is_none()
+                    && (version >= crate::TRANSACTIONS_SINCE || grant.transactional_ids().is_none())
+                    && (version >= FREE_FORM_GROUPS_SINCE || !grant.is_free_form())
             });
         }
         self

@@ -341,5 +341,14 @@ service! {
             _ = partition;
             Ok(Vec::new())
         }
+        /// Since version 17: like `produce_if`, for a batch that was never sent before. A conflict then needs no read of the log.
+        fn produce_if_first_attempt(api, context, request: ConditionalProduce) -> ProduceResponse {
+            api.produce_if(context, request).await
+        }
+        /// Since version 17: the part of a partition that has left its leader's disk.
+        fn tiers(_api, _context, partition: PartitionId) -> crate::Tiers {
+            _ = partition;
+            Err(no_archive())
+        }
     }
 }

@@ -269,6 +269,10 @@ impl Engine {
         std::mem::take(&mut self.ready).collect()
     }
 
+    pub(crate) fn take_some_ready(&mut self, count: usize) -> Vec<ConsumedRecord> {
+        if self.ready.len() <= count { self.take_all_ready() } else { self.ready.by_ref().take(count).collect() }
+    }
+
     pub(crate) fn take_ready(&mut self) -> Option<ConsumedRecord> {
         self.ready.next()
     }

@@ -6,6 +6,7 @@ mod transactional;
 use std::{
     collections::BTreeMap,
     fmt,
+    num::NonZeroUsize,
     sync::{Arc, atomic::Ordering::Relaxed},
     time::{Duration, Instant},
 };
@@ -106,6 +107,14 @@ impl GroupConsumer {
     /// The error of a single partition (as with [`Consumer::poll`](crate::Consumer::poll)), of the group coordinator,
     /// or of a commit under [`CommitMode::AfterProcessing`]. The next poll retries.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<ConsumedRecord>, Error> {
+        self.poll_at_most(timeout, NonZeroUsize::MAX).await
+    }
+
+    /// Like [`poll`](Self::poll), but returns at most `count` records, for an application that processes them slowly.
+    ///
+    /// # Errors
+    /// Same as [`poll`](Self::poll).
+    pub async fn poll_at_most(&mut self, timeout: Duration, count: NonZeroUsize) -> Result<Vec<ConsumedRecord>, Error> {
         self.note_processed();
         self.engine.forget_unreadable();
         let deadline = Instant::now() + bounded(timeout);
@@ -126,7 +135,7 @@ impl GroupConsumer {
                 gap = self.engine.make_some_ready(until) => self.processed.extend(gap?),
                 () = shared.news.notified() => continue,
             }
-            let records = self.engine.take_all_ready();
+            let records = self.engine.take_some_ready(count.get());
             if let Some(last) = records.last() {
                 self.hand_out(last.id, self.engine.offset_after(last));
                 return Ok(records);

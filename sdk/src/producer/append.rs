@@ -2,6 +2,7 @@
 
 use std::{
     pin::Pin,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
     time::{Duration, Instant, SystemTime},
 };
 
@@ -46,6 +47,8 @@ pub struct Append {
     partition: Option<PartitionIndex>,
     expected_end_offset: Option<u64>,
     idempotency_key: Option<Vec<u8>>,
+    /// True if the idempotency key is random, so that no earlier append has it.
+    is_unique: bool,
     /// The key that all records must have.
     key: Option<Bytes>,
     /// The expected offset of the key's last record, if the append has a condition on its key.
@@ -78,6 +81,7 @@ impl Append {
             partition,
             expected_end_offset,
             idempotency_key,
+            is_unique: false,
             key: None,
             expected_last_offset: None,
             expected_history: None,
@@ -190,6 +194,7 @@ impl IntoFuture for Append {
 impl Append {
     async fn run(mut self) -> Result<Appended, Error> {
         if self.expected_last_offset.is_some() {
+            self.is_unique = self.idempotency_key.is_none();
             self.idempotency_key.get_or_insert_with(|| rand::random::<[u8; 16]>().into());
         }
         let deadline = active_clock::now() + self.client.timeout();
@@ -379,6 +384,7 @@ impl Append {
         let (expected_end_offset, timeout) = (self.expected_end_offset, attempt_timeout(left));
         let expected_last_offset = self.expected_last_offset;
         let needed = if self.idempotency_key.is_some() { KEYS_SINCE } else { 0 };
+        let may_be_stored = &AtomicBool::new(!self.is_unique);
         let produce = |api: NodeApi, context| {
             let request = ProduceRequest { topic, partition, batch: batch.clone(), expected_end_offset, timeout };
             async move {
@@ -390,7 +396,14 @@ impl Append {
                     let message = "the process was suspended for so long that a retry could append the records twice";
                     return Ok(Err(ApiError::new(ErrorCode::UnknownProducer, message)));
                 }
+                let is_first = !may_be_stored.swap(true, Relaxed) && api.version >= quorate_protocol::TIERS_SINCE;
                 match expected_last_offset {
+                    Some(last_offset) if is_first => {
+                        let response =
+                            api.produce_if_first_attempt(context, ConditionalProduce { request, last_offset }).await?;
+                        may_be_stored.store(!response.as_ref().is_err_and(ApiError::has_no_side_effects), Relaxed);
+                        Ok(response)
+                    }
                     Some(last_offset) => {
                         if_supported(&api, api.produce_if(context, ConditionalProduce { request, last_offset })).await
                     }

@@ -6,10 +6,7 @@ use quorate::ArchiveRequest;
 use quorate_archive::{Archive, Archives, PointName};
 use tokio::time::sleep;
 
-use super::{
-    Backup, LONG_KEEP, SECOND, WITHIN,
-    clients::{TIERED, text, topic},
-};
+use super::{Backup, LONG_KEEP, SECOND, WITHIN, clients::text};
 use crate::harness::eventually;
 
 /// Reads the objects that a point needs. One scrub covers an archive of this size.
@@ -20,13 +17,18 @@ pub(super) async fn check(archive: &Archive, point: PointName) -> Result<(), Str
 impl Backup<'_> {
     /// Deletes a pack, and a chunk of some partitions whose records are all on the disks.
     pub(super) async fn lose_objects(&mut self, archive: &Archive) -> Result<(), String> {
-        let tiered = format!("{:016x}", self.clients.client.topic(&topic(TIERED)?).await.map_err(text)?.id.0);
+        let (client, mut tiered) = (&self.clients.client, Vec::new());
+        for topic in client.topics().await.map_err(text)? {
+            tiered.extend(
+                client.topic_options(&topic).await.map_err(text)?.is_tiered().then(|| format!("/{:016x}-", topic.id.0)),
+            );
+        }
         let list = async |directory: String| {
             let names = self.store.list(directory.clone(), String::new()).await.map_err(text)?;
             Ok::<_, String>(names.iter().map(|name| format!("{directory}/{name}")).collect::<BTreeSet<_>>())
         };
         let mut directories = list(format!("{}/chunks", archive.cluster)).await?;
-        directories.retain(|name| !name.contains(&format!("/{tiered}-")) && self.random.chance(1, 3));
+        directories.retain(|name| !tiered.iter().any(|topic| name.contains(topic)) && self.random.chance(1, 3));
         for directory in directories.into_iter().chain([format!("{}/packs", archive.cluster)]) {
             let names = list(directory).await?;
             if let Some(name) = names.iter().nth(self.random.below(names.len().max(1) as u64) as usize) {

@@ -126,6 +126,11 @@ impl<'a> Backup<'a> {
             (connect(&cluster.servers(), 5 * SECOND).await?, SplitMix64::stream(options.seed, STREAM));
         let keep = if random.chance(1, 2) { 10 * SECOND } else { LONG_KEEP };
         client.archive(ArchiveRequest::Enable { interval: SECOND, keep }).await.map_err(text)?;
+        let tiered = TopicOptionChanges::new().tiered(None, Some(1)).set("segment.ms", 1_500);
+        if options.has_key_streams {
+            let alteration = quorate::TopicAlteration::default().options(&tiered);
+            client.alter_topic(&topic_name(super::options::EVENTS)?, &alteration).await.map_err(text)?;
+        }
         for name in [PLAIN, TIERED, MIRROR] {
             let config = TopicConfig {
                 partitions: 1,
@@ -133,8 +138,7 @@ impl<'a> Backup<'a> {
                 segment_bytes: SEGMENT_BYTES,
                 ..TopicConfig::default()
             };
-            let tiered = TopicOptionChanges::new().tiered(None, Some(1)).set("segment.ms", 1_500);
-            let options = if name == TIERED { tiered } else { TopicOptionChanges::new() };
+            let options = if name == TIERED { tiered.clone() } else { TopicOptionChanges::new() };
             client.create_topic_with_options(&topic(name)?, config, options).await.map_err(text)?;
         }
         let (url, clients) = (url(options, results).map_err(text)?, Clients { client, seen: Arc::default() });

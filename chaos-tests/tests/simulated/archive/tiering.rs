@@ -197,13 +197,12 @@ async fn a_restored_topic_downloads_only_its_tail_and_then_takes_over_its_histor
 
 #[tokio::test(flavor = "multi_thread")]
 async fn changes_that_would_lose_archived_records_are_rejected() {
-    let source = Source::start(&["indexed"], 3_600 * SECOND).await;
+    let source = Source::start(&[], 3_600 * SECOND).await;
     let client = source.tiered().await;
     for (topic, option, value, reason) in [
         (TOPIC, "remote.storage.enable", "false", "stays tiered"),
         (TOPIC, "archive", "false", "needs the archive"),
-        (TOPIC, "cleanup.policy", "compact", "neither compacted nor indexed"),
-        ("indexed", "remote.storage.enable", "true", "neither compacted nor indexed"),
+        (TOPIC, "cleanup.policy", "compact", "cannot be compacted"),
     ] {
         let error =
             client.alter_topic(&name(topic), &TopicAlteration::default().option(option, value)).await.unwrap_err();
@@ -235,4 +234,43 @@ async fn a_lost_chunk_is_reported_and_a_trim_gives_it_up() {
     client.trim(&name(TOPIC), 0, 3).await.unwrap();
     source.point(ArchiveRequest::Now).await;
     assert!(source.restore_topic(TOPIC, "copy", None).await == expected[3..]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_event_store_reads_keys_from_the_archive_and_checks_conditions_without_it() {
+    let mut source = Source::start(&[], HOUR).await;
+    let (client, topic, event) = (source.tiered().await, name(TOPIC), || [Record::new("event", 1)]);
+    source.set(TOPIC, "index.keys", "true").await.unwrap();
+    for version in 0..100_u64 {
+        client.key(&topic, "a").append(event()).if_last(version.checked_sub(1)).await.unwrap();
+    }
+    let mut producer = client.transactional("writer").build().await.unwrap();
+    let mut transaction = producer.begin();
+    transaction.send(&topic, Record::new("event", 1).with_key("b")).await.unwrap();
+    transaction.commit().await.unwrap();
+    fill(&client, 0..50).await;
+    wait_for_tail(&client).await;
+    let tiers = client.tiers(PartitionId { topic: client.topic(&topic).await.unwrap().id, index: 0 }).await.unwrap();
+    assert!(tiers.local_start_offset > 101 && tiers.archived_bytes > Some(2 * SEGMENT), "{tiers:?}");
+    let point = source.point(ArchiveRequest::Now).await;
+
+    // No chunk can be read, and no node has a cache or the rows that were in memory.
+    source.cluster.nodes.iter_mut().for_each(|node| node.kill_9());
+    let chunks: Vec<_> = source.objects("chunks").into_iter().map(|path| (fs::read(&path).unwrap(), path)).collect();
+    chunks.iter().for_each(|(bytes, path)| fs::write(path, vec![0; bytes.len()]).unwrap());
+    source.cluster.nodes.iter_mut().for_each(|node| node.start());
+    source.cluster.wait_until_up().await;
+    client.key(&topic, "b").append(event()).if_last(Some(100)).await.unwrap();
+    for stale in [None, Some(5)] {
+        let conflict = client.key(&topic, "a").append(event()).if_last(stale).await.unwrap_err();
+        assert_eq!(conflict.code(), Some(quorate::ErrorCode::EndOffsetMismatch), "{conflict}");
+    }
+    assert!(client.key(&topic, "a").read().await.is_err());
+    chunks.iter().for_each(|(bytes, path)| fs::write(path, bytes).unwrap());
+
+    let (_cluster, restored) = source.restore(3, &point).await;
+    for client in [client, restored] {
+        let read = async || client.key(&topic, "a").read().await.map_err(|error| error.to_string());
+        assert!(until("the history is read", WITHIN, read).await.records.iter().map(|record| record.offset).eq(0..100));
+    }
 }

@@ -118,6 +118,9 @@ impl UserChange {
     /// The metadata level that the change needs, and the name of the feature.
     pub(super) fn level(&self) -> (u32, &'static str) {
         match self {
+            _ if self.grants().iter().any(|grant| grant.appended_topics().is_some()) => {
+                (crate::access::APPEND_GRANTS, "append permissions")
+            }
             _ if self.grants().iter().any(|grant| grant.transactional_ids().is_some()) => {
                 (TRANSACTIONS, "permissions on transactional ids")
             }

@@ -63,7 +63,7 @@ impl Access {
     }
 
     /// Records a failed administrative request with its reason, and returns the error.
-    pub(crate) fn audit_failure(&self, action: &'static str, resource: String, error: ApiError) -> ApiError {
+    pub fn audit_failure(&self, action: &'static str, resource: String, error: ApiError) -> ApiError {
         if let Some(outcome) = outcome_of_error(&error).filter(|_| self.audit().is_on()) {
             let event =
                 Event { detail: shortened(&error.message, DETAIL_BYTES_MAX), ..self.event(action, resource, outcome) };

@@ -42,8 +42,8 @@ struct Cache {
     /// The revision of users and permissions from which the following fields are derived.
     revision: Option<u64>,
     is_admin: bool,
-    /// Cached by id: topic ids are never reused, and topics are never renamed.
-    topics: HashMap<TopicId, TopicAccess>,
+    /// Cached by id: topic ids are never reused, and topics are never renamed. The flag is true if the client may write.
+    topics: HashMap<TopicId, (TopicAccess, bool)>,
     /// The topics that the client has read or written in the current audit period.
     used: HashSet<(TopicId, TopicRight)>,
     use_period: u64,
@@ -177,15 +177,32 @@ impl Access {
 
     /// Returns the client's access to a topic.
     pub fn on_topic(&self, state: &MetadataState, topic: &TopicRow) -> TopicAccess {
+        self.look_up(state, topic).0
+    }
+
+    /// Like [`Rights::allow`].
+    pub fn allows(&self, state: &MetadataState, topic: &TopicRow, needed: TopicAccess) -> bool {
+        let (access, may_write) = self.look_up(state, topic);
+        if needed == TopicAccess::Write { may_write } else { access >= needed }
+    }
+
+    /// The same for the topic with this name, whether or not it exists.
+    pub fn allows_name(&self, state: &MetadataState, name: &TopicName, needed: TopicAccess) -> bool {
+        self.rights(state).is_some_and(|rights| rights.allow(name, needed))
+    }
+
+    fn look_up(&self, state: &MetadataState, topic: &TopicRow) -> (TopicAccess, bool) {
         let mut cache = self.cache.lock();
         cache.refresh(state);
         if cache.is_admin {
-            return TopicAccess::Manage;
+            return (TopicAccess::Manage, true);
         }
         if let Some(access) = cache.topics.get(&topic.id) {
             return *access;
         }
-        let access = cache.rights(state).map_or(TopicAccess::Hidden, |rights| rights.on_topic(&topic.name));
+        let access = cache.rights(state).map_or((TopicAccess::Hidden, false), |rights| {
+            (rights.on_topic(&topic.name), rights.allow(&topic.name, TopicAccess::Write))
+        });
         if cache.topics.len() >= limits::TOPICS_MAX {
             cache.topics.clear();
         }
@@ -249,7 +266,7 @@ impl Access {
             _ => None,
         };
         if let Some((topic, has, needed)) = topic
-            && has >= needed
+            && (has >= needed || self.allows(state, topic, needed))
         {
             self.audit_read(topic, needed);
             return Ok(());
@@ -269,7 +286,7 @@ impl Access {
             Requirement::Cluster(right) => Grant::Cluster(right),
             Requirement::Topic { id, named, access } => match topic {
                 // This node may lag behind the one that executes the request.
-                None if named.is_some_and(|name| rights.on_topic(name) < access) => {
+                None if named.is_some_and(|name| !rights.allow(name, access)) => {
                     return Err(denial::unknown_topic(id, named));
                 }
                 // The request handler reports that the topic does not exist.
@@ -280,7 +297,7 @@ impl Access {
                 }
                 Some((topic, ..)) => on_topic(&topic.name, access),
             },
-            Requirement::TopicNamed(name, access) if rights.on_topic(name) >= access => return Ok(()),
+            Requirement::TopicNamed(name, access) if rights.allow(name, access) => return Ok(()),
             Requirement::TopicNamed(name, access) => on_topic(name, access),
             Requirement::Group(group, access) if rights.on_group(group) >= access => return Ok(()),
             Requirement::Group(group, access) => on_group(group, access),

@@ -28,7 +28,9 @@ pub async fn compact(
 ) -> Result<CompactionTicket, ApiError> {
     let id = PartitionId { topic: request.topic, index: request.partition };
     let replica = leading(find_to_change(member, id)?, id)?;
-    check_compacted(member, id.topic).await?;
+    let failed =
+        |error| access.audit_failure("topic.compact", format!("topic:{}", topic_name(member, id.topic)), error);
+    check_compacted(member, id.topic).await.map_err(failed)?;
     let audit = PendingAudit::new(|outcome| access.audit_compaction(&member.metadata.state(), id, outcome));
     let requested = match timeout_at(deadline, replica.request_compaction()).await {
         Ok(Ok((index, end_offset))) => Ok(CompactionTicket { index, end_offset }),

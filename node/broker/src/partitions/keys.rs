@@ -21,7 +21,7 @@ pub(crate) async fn reject_misplaced(member: &Member, id: PartitionId, partition
         KeyPlacement::Misplaced { partition: PartitionId { index, .. }, offset } => {
             let message = format!(
                 "the key index is unusable, because the key at offset {offset} of partition {index} belongs to another partition; \
-                 copy the records to a new topic with the default partitioner"
+                 copy the records to a new topic with the default partitioner, in the order of their timestamps"
             );
             Err(ApiError::new(ErrorCode::InvalidRequest, message))
         }

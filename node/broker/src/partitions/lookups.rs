@@ -8,7 +8,7 @@ use quorate_log_engine::{RecordTime, TimedRecord};
 use quorate_node_cluster::Member;
 use quorate_protocol::{
     ApiError, ArrivalRequest, ErrorCode, OffsetQuery, OffsetsRequest, OffsetsResponse, OpenTransaction,
-    PartitionTransactions, ProducerEpoch, TimestampRequest,
+    PartitionTransactions, ProducerEpoch, Tiers, TimestampRequest,
 };
 use quorate_raft::LookupError;
 use tokio::time::{Instant, timeout_at};
@@ -142,6 +142,14 @@ pub fn replica_transactions(member: &Member, id: PartitionId) -> Result<Vec<Open
 fn describe(open: &quorate_raft::OpenTransaction) -> OpenTransaction {
     let producer = ProducerEpoch { id: open.producer_id, epoch: open.epoch };
     OpenTransaction { producer, first_offset: open.first_offset, started_at_ms: open.started_at_ms }
+}
+
+/// Returns the part of a partition that has left the leader's disk.
+pub async fn archived_part(member: &Member, id: PartitionId, deadline: Instant) -> Result<Tiers, ApiError> {
+    let replica = find(member, id)?;
+    confirmed_end(&replica, id, deadline).await?;
+    let bytes = timeout_at(deadline, replica.released_bytes()).await.ok().and_then(Result::ok);
+    Ok(Tiers::new(replica.tiers().0, bytes))
 }
 
 /// Lists the producers that a partition knows.

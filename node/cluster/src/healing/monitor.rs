@@ -44,6 +44,7 @@ pub(crate) async fn assess_fitness(member: Arc<Member>) {
             round_trips: member.healing.round_trips(),
             disk_delay: syncs.p90().unwrap_or_default().max(waited),
             room_bytes: member.space.available().saturating_sub(member.space.reserve().saturating_mul(2)),
+            indexing: member.indexing.lock().clone(),
             leads_metadata: metadata.status().role == Role::Leader,
             actions: member
                 .healing

@@ -98,10 +98,11 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
             continue;
         }
         let is_due = |status: &&ReplicaStatus| {
-            preferred
-                .get(&status.partition)
-                .is_some_and(|node| *node != us.id && member.fitness_of(*node) == Fitness::Fit)
-                && state.move_of(status.partition).is_none()
+            preferred.get(&status.partition).is_some_and(|node| {
+                *node != us.id
+                    && member.fitness_of(*node) == Fitness::Fit
+                    && !member.is_indexing(*node, GroupId::Partition(status.partition))
+            }) && state.move_of(status.partition).is_none()
                 && led_since.get(&status.replica).is_some_and(|since| since.elapsed() >= HELD_MIN)
         };
         let due = led().filter(is_due).filter_map(|status| member.replicas.running(status.replica));

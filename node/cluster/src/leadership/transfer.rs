@@ -72,6 +72,10 @@ impl Member {
             .collect();
         let fittest = self.fittest(found.iter().map(|candidate| candidate.node).collect());
         found.retain(|candidate| fittest.contains(&candidate.node));
+        let has_index = |candidate: &Candidate| !self.is_indexing(candidate.node, replica.group_id());
+        if found.iter().any(has_index) {
+            found.retain(has_index);
+        }
         found
     }
 

@@ -330,8 +330,8 @@ impl PeerApi for PeerServer {
         erasure::here(member, partition, index).await
     }
 
-    async fn key_placements(self, _: Context, topics: BTreeSet<TopicId>) -> BTreeMap<PartitionId, KeyPlacement> {
-        let Ok(member) = self.member() else { return BTreeMap::new() };
+    async fn key_placements(self, _: Context, topics: BTreeSet<TopicId>) -> Vec<(PartitionId, KeyPlacement, bool)> {
+        let Ok(member) = self.member() else { return Vec::new() };
         Box::pin(member.own_key_placements(&topics)).await
     }
 

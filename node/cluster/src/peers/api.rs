@@ -345,8 +345,8 @@ pub(crate) trait PeerApi {
     async fn rejoin(request: Rejoin) -> Result<(Joined, PeersRow), PeerFailure>;
     /// Since version 17: returns the offsets after the last committed record on the node's replicas of these partitions.
     async fn record_ends(partitions: BTreeSet<PartitionId>) -> BTreeMap<PartitionId, Range<u64>>;
-    /// Since version 17: checks the keys in those partitions of these topics that the node leads.
-    async fn key_placements(topics: BTreeSet<TopicId>) -> BTreeMap<PartitionId, KeyPlacement>;
+    /// Since version 17: checks the keys in the node's replicas of these topics. The flag is true for a leader.
+    async fn key_placements(topics: BTreeSet<TopicId>) -> Vec<(PartitionId, KeyPlacement, bool)>;
     /// Since version 17: like `erase`, but fails with the reason if waiting is not enough.
     async fn try_erase(partition: PartitionId, index: u64) -> Result<bool, String>;
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use quorate_cluster_config::{ClusterId, NodeId};
+use quorate_cluster_config::{ClusterId, NodeId, PartitionId};
 use quorate_metadata::Join;
 use serde::{Deserialize, Serialize};
 
@@ -78,6 +78,8 @@ pub(crate) struct Vitals {
     /// The bytes that rebuilds may add to its disk.
     pub room_bytes: u64,
     pub leads_metadata: bool,
+    /// The partitions whose key index it still builds from the archive.
+    pub indexing: Vec<PartitionId>,
     /// Its decisions about other nodes, as the metadata leader or after a request to rejoin.
     pub actions: Vec<(NodeId, String)>,
 }

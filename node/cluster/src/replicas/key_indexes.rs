@@ -6,8 +6,8 @@ use std::{
     time::Duration,
 };
 
-use futures::future::join3;
-use quorate_cluster_config::{GroupId, PartitionId, ReplicaId};
+use futures::future::join4;
+use quorate_cluster_config::{GroupId, NodeId, PartitionId, ReplicaId};
 use quorate_raft::PartitionReplica;
 use tokio::time::{Instant, sleep};
 
@@ -24,6 +24,9 @@ const CONDITION: &str = "key_index";
 
 static FAILED: Kind = Kind::new(|times, error| tracing::warn!(%error, times, "cannot update a key index; retrying"));
 
+/// The reasons why indexes cannot be built from the archive.
+type Failures = parking_lot::Mutex<BTreeMap<PartitionId, String>>;
+
 /// A replica whose topic has a key index.
 struct Indexed {
     replica: Arc<PartitionReplica>,
@@ -32,6 +35,11 @@ struct Indexed {
 }
 
 impl Member {
+    /// Returns true if another node still builds the index of a partition from the archive. As the leader, it would delay conditions.
+    pub(crate) fn is_indexing(&self, node: NodeId, group: GroupId) -> bool {
+        matches!(group, GroupId::Partition(id) if self.healing.reported(node, |vitals| vitals.indexing.contains(&id)))
+    }
+
     /// Returns the partition count of a partition's topic, if that has a key index.
     pub fn indexed_partitions(&self, partition: PartitionId) -> Option<u32> {
         let state = self.metadata.state();
@@ -58,10 +66,17 @@ fn find_indexed(member: &Member) -> Vec<Indexed> {
 
 /// Indexes new records, merges runs, and deletes the indexes that are no longer needed.
 pub(crate) async fn keep_key_indexes(member: Arc<Member>) {
-    join3(index_records(&member), merge_runs(&member), super::key_placement::keep_current(&member)).await;
+    let failures = Failures::default();
+    join4(
+        index_records(&member, &failures),
+        index_archived(&member, &failures),
+        merge_runs(&member),
+        super::key_placement::keep_current(&member),
+    )
+    .await;
 }
 
-async fn index_records(member: &Arc<Member>) {
+async fn index_records(member: &Arc<Member>, failures: &Failures) {
     let (mut before, mut next_sweep) = (BTreeSet::new(), Instant::now());
     loop {
         let (indexed, next_check) = (find_indexed(member), Instant::now() + CHECK_INTERVAL);
@@ -71,10 +86,20 @@ async fn index_records(member: &Arc<Member>) {
             next_sweep = Instant::now() + SWEEP_INTERVAL;
         }
         before = now;
-        let mut failed = BTreeMap::new();
+        let (mut failed, mut local, mut archived) = (failures.lock().clone(), Vec::new(), Vec::new());
+        for of in &indexed {
+            let is_running = member.replicas.running(of.replica.raft().id()).is_some();
+            match is_running
+                && of.replica.key_index_status(of.partitions).await.is_ok_and(|status| status.needs_archive)
+            {
+                true => archived.push(of.partition),
+                false => local.push(of),
+            }
+        }
+        *member.indexing.lock() = archived;
         while Instant::now() < next_check {
             let mut is_behind = false;
-            for Indexed { replica, partition, partitions } in &indexed {
+            for Indexed { replica, partition, partitions } in &local {
                 if failed.contains_key(partition) || member.replicas.running(replica.raft().id()).is_none() {
                     continue;
                 }
@@ -95,13 +120,33 @@ async fn index_records(member: &Arc<Member>) {
     }
 }
 
+/// Indexes the records that have left the disk, apart from the others, which must not wait for the store.
+async fn index_archived(member: &Member, failures: &Failures) {
+    loop {
+        let mut failed = BTreeMap::new();
+        let (wanted, mut is_behind) = (BTreeSet::from_iter(member.indexing.lock().clone()), false);
+        for Indexed { replica, partition, partitions } in
+            if wanted.is_empty() { Vec::new() } else { find_indexed(member) }
+        {
+            if wanted.contains(&partition) && member.replicas.running(replica.raft().id()).is_some() {
+                match replica.index_keys(partitions).await {
+                    Ok(has_more) => is_behind |= has_more,
+                    Err(error) => _ = failed.insert(partition, format!("cannot be built from the archive: {error}")),
+                }
+            }
+        }
+        *failures.lock() = failed;
+        if is_behind { tokio::task::yield_now().await } else { sleep(CHECK_INTERVAL).await }
+    }
+}
+
 /// Sets the condition for the first index that has failed or has found a misplaced key.
 async fn report(member: &Member, indexed: &[Indexed], mut problems: BTreeMap<PartitionId, String>) {
     for Indexed { replica, partition, partitions } in indexed.iter().filter(|of| of.replica.check_leader().is_ok()) {
         if let Some(offset) = replica.key_index_status(*partitions).await.ok().and_then(|status| status.misplaced) {
             problems.entry(*partition).or_insert(format!(
                 "has found a key of another partition at offset {offset}, so reads and conditions are rejected; copy the \
-                 records to a new topic with the default partitioner, or remove the index"
+                 records to a new topic with the default partitioner, in the order of their timestamps, or remove the index"
             ));
         }
     }

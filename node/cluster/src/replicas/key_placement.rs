@@ -34,16 +34,24 @@ impl Member {
         known()
     }
 
-    /// Returns the placement in those partitions of the topics that this node leads, unless their index has failed.
-    pub(crate) async fn own_key_placements(&self, topics: &BTreeSet<TopicId>) -> BTreeMap<PartitionId, KeyPlacement> {
-        let (mut found, deadline) = (BTreeMap::new(), Instant::now() + INDEX_TIMEOUT);
+    /// Returns the placement in those partitions of the topics that this node leads, unless their index has failed. The flag is
+    /// false for a follower, which responds in a tiered topic, because a new leader may need hours for its index.
+    pub(crate) async fn own_key_placements(
+        &self,
+        topics: &BTreeSet<TopicId>,
+    ) -> Vec<(PartitionId, KeyPlacement, bool)> {
+        let (mut found, deadline) = (Vec::new(), Instant::now() + INDEX_TIMEOUT);
         for replica in self.replicas.all_running().iter() {
             let GroupId::Partition(id) = replica.raft().group_id() else { continue };
-            if !topics.contains(&id.topic) || replica.check_leader().is_err() {
+            let leads = || replica.check_leader().is_ok();
+            if !topics.contains(&id.topic) || !leads() && replica.tiers().1.is_none() {
                 continue;
             }
             let check = async {
                 let Some(partitions) = self.indexed_partitions(id) else { return Some(KeyPlacement::Indexing) };
+                if replica.key_index_status(partitions).await.ok()?.needs_archive {
+                    return Some(KeyPlacement::Indexing);
+                }
                 replica.index_keys_to(partitions, replica.high_watermark()).await.ok()?;
                 let misplaced = replica.key_index_status(partitions).await.ok()?.misplaced;
                 Some(
@@ -51,26 +59,33 @@ impl Member {
                 )
             };
             let placement = timeout_at(deadline, check).await.unwrap_or(Some(KeyPlacement::Indexing));
-            found.extend(placement.map(|placement| (id, placement)));
+            found.extend(placement.map(|placement| (id, placement, leads())));
         }
         found
     }
 
     async fn refresh_key_placements(&self, topics: &BTreeSet<TopicId>) {
         let ask = |node| async move {
-            let peer = self.rpc.get(node).await.ok().filter(|peer| peer.version >= SINCE)?;
+            let peer = self.rpc.get(node).await.ok()?;
+            if peer.version < SINCE {
+                return Some(Vec::new());
+            }
             peer.key_placements(within(PEER_TIMEOUT), topics.clone()).await.ok()
         };
         let nodes: Vec<_> = self.peer_statuses.up().iter().map(|peer| peer.node).collect();
         let asked = join_all(nodes.into_iter().map(|node| timeout(PEER_TIMEOUT, ask(node))));
         let (mut found, responses) = join(self.own_key_placements(topics), asked).await;
+        let has_all = responses.iter().all(|response| matches!(response, Ok(Some(_))));
         found.extend(responses.into_iter().flatten().flatten().flatten());
+        found.sort_by_key(|(_, placement, leads)| (*placement != KeyPlacement::Indexing, *leads, *placement));
+        let found: BTreeMap<_, _> = found.into_iter().map(|(id, placement, _)| (id, placement)).collect();
         let mut known = self.key_placements.lock();
         for topic in topics.iter().copied().filter(|topic| self.metadata.state().topic_options(*topic).has_key_index())
         {
             let partitions = found.range(PartitionId { topic, index: 0 }..=PartitionId { topic, index: u32::MAX });
             match (partitions.map(|(_, placement)| *placement).max(), known.get(&topic)) {
                 (None | Some(KeyPlacement::Indexing), _) => {}
+                (Some(KeyPlacement::Correct), None) if !has_all => {}
                 (_, Some(KeyPlacement::Misplaced { partition, .. })) if !found.contains_key(partition) => {}
                 (Some(placement), _) => _ = known.insert(topic, placement),
             }

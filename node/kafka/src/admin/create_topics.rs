@@ -91,6 +91,13 @@ async fn create(
         }
         Ok((command, config, options, targets))
     });
+    if let (Err(KafkaError { message, .. }), false) = (&checked, validate_only) {
+        let error = quorate_protocol::ApiError::new(
+            quorate_protocol::ErrorCode::InvalidRequest,
+            message.clone().unwrap_or_default(),
+        );
+        drop(names.access().audit_failure("topic.create", format!("topic:{name}"), error));
+    }
     // As in Kafka, an existing topic takes precedence over invalid settings. With valid settings the metadata leader
     // decides, because this node may not have seen a recent deletion yet.
     let (command, config, options, targets) = checked.map_err(|invalid| match state.topic_named(&name) {

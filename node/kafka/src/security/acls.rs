@@ -171,7 +171,9 @@ impl Acl {
     fn new(stream: Option<&Name>, user: Name, grant: Grant) -> Option<Self> {
         let resource = match (grant.transactional_ids(), &grant) {
             (Some(ids), _) => Resource::Transactions(ids.clone()),
-            (None, Grant::Topics(_, topics)) => Resource::Topics(topics.clone()),
+            (None, Grant::Topics(_, topics)) => {
+                Resource::Topics(grant.appended_topics().unwrap_or_else(|| topics.clone()))
+            }
             (None, Grant::Groups(_, groups)) => Resource::Groups(groups.clone()),
             (None, Grant::Cluster(_)) => Resource::Cluster,
         };

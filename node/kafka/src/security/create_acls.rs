@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use quorate_cluster_config::{ANONYMOUS, ClusterRight, Grant, Name};
+use quorate_cluster_config::{ANONYMOUS, ClusterRight, Grant, Name, TopicRight};
 use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
     messages::{CreateAclsRequest, CreateAclsRequestAcl, CreateAclsResponse, CreateAclsResponseAcl},
@@ -31,7 +31,14 @@ pub(crate) async fn handle(session: &Session, member: &Arc<Member>, request: Cre
     let mut by_user: BTreeMap<&Name, Vec<Grant>> = BTreeMap::new();
     for (user, required) in requested.iter().flatten() {
         if let RequiredPermission::Exactly(grant) = required {
-            by_user.entry(user).or_default().push(grant.clone());
+            // As in Kafka, Write does not include Read.
+            let state = member.metadata.state();
+            let exists = state.user(user).is_some_and(|row| row.grants.contains(grant));
+            let is_narrowed = !exists && grant.transactional_ids().is_none() && state.allows_append_grants();
+            by_user.entry(user).or_default().push(match grant {
+                Grant::Topics(TopicRight::Write, topics) if is_narrowed => Grant::append(topics.clone()),
+                _ => grant.clone(),
+            });
         }
     }
     let (deadline, mut errors) = (default_deadline(), BTreeMap::new());
@@ -82,7 +89,9 @@ fn read(stream: Option<&Name>, acl: &CreateAclsRequestAcl) -> Result<(Name, Requ
 fn check_any(member: &Member, user: &Name, least: &Grant) -> Result<(), KafkaError> {
     let state = member.metadata.state();
     let permissions = security::rights(&state, user.clone(), None)?;
-    if permissions.hold(least) || permissions.on_cluster() >= Some(ClusterRight::Monitor) {
+    let appends =
+        matches!(least, Grant::Topics(TopicRight::Read, topics) if permissions.hold(&Grant::append(topics.clone())));
+    if appends || permissions.hold(least) || permissions.on_cluster() >= Some(ClusterRight::Monitor) {
         return Ok(());
     }
     let operation = if least.transactional_ids().is_some() { "Write" } else { "Read" };

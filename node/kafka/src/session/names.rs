@@ -106,7 +106,7 @@ impl Names {
     ) -> Result<&'a TopicRow, ErrorCode> {
         let needed = permissions::on_topics(api);
         let access = self.access.on_topic(state, topic);
-        if access >= needed {
+        if access >= needed || self.access.allows(state, topic, needed) {
             self.access.audit_read(topic, needed);
             return Ok(topic);
         }
@@ -117,7 +117,7 @@ impl Names {
     /// Checks that the client has the permission that `api` requires on a topic name, whether or not the topic exists.
     pub(crate) fn check_name(&self, state: &MetadataState, name: &TopicName, api: ApiKey) -> Result<(), ErrorCode> {
         let needed = permissions::on_topics(api);
-        if self.access.on_name(state, name) >= needed {
+        if self.access.allows_name(state, name, needed) {
             return Ok(());
         }
         self.access.audit_denial(&access::topic_permission(name, needed));

@@ -38,7 +38,7 @@ pub(crate) fn on_topic(state: &MetadataState, access: &Access, topic: &TopicRow)
     bits(&[
         (has >= TopicAccess::See, &[DESCRIBE, DESCRIBE_CONFIGS]),
         (has >= TopicAccess::Read, &[READ]),
-        (has >= TopicAccess::Write && is_ordinary, &[WRITE]),
+        (access.allows(state, topic, TopicAccess::Write) && is_ordinary, &[WRITE]),
         (has >= TopicAccess::Manage && is_ordinary, &[CREATE, DELETE, ALTER]),
         (has >= TopicAccess::Manage, &[ALTER_CONFIGS]),
     ])

@@ -50,6 +50,7 @@ impl PartitionReplica {
         key: &Bytes,
         expected: Option<u64>,
         batch: &BatchHeader,
+        may_be_retry: bool,
     ) -> Result<KeyCheck, LookupError> {
         loop {
             let term = self.term();
@@ -72,7 +73,8 @@ impl PartitionReplica {
             }
             let mut attempts = self.attempts();
             let rejection = loop {
-                let checked = self.rejection(&attempts.committed, partitions, key, expected, batch).await;
+                let checked =
+                    self.rejection(&attempts.committed, partitions, key, expected, may_be_retry.then_some(batch)).await;
                 if !attempts.should_retry(&checked) {
                     break checked?;
                 }
@@ -99,8 +101,11 @@ impl PartitionReplica {
         }
     }
 
-    /// Returns true if the record at a committed offset can be read, and has no value.
+    /// Returns true if the record at a committed offset can be read from the disk, and has no value.
     pub async fn is_tombstone(&self, offset: u64) -> bool {
+        if self.is_only_archived(offset) {
+            return false;
+        }
         let find = move |frames: &[Frame]| {
             let mut found = false;
             if let Some(Ok(batch)) = frames.first().cloned().map(StoredBatch::of_frame) {
@@ -127,7 +132,7 @@ impl PartitionReplica {
         partitions: u32,
         key: &Bytes,
         expected: Option<u64>,
-        batch: &BatchHeader,
+        retried: Option<&BatchHeader>,
     ) -> Result<Option<Rejection>, FetchError> {
         let view = self.view_key(committed, partitions, key).await?;
         if view.first_open().await?.is_some() {
@@ -137,6 +142,7 @@ impl PartitionReplica {
         if last_offset == expected {
             return Ok(None);
         }
+        let Some(batch) = retried else { return Ok(Some(Rejection::Fails(last_offset))) };
         let later = expected.map_or(0, |offset| offset.saturating_add(1))..committed.high_watermark;
         let earlier = view.earlier_attempt(later, batch).await?;
         #[cfg(feature = "planted-bugs")]

@@ -27,6 +27,8 @@ const INLINE_BYTES_MAX: usize = 64 << 10;
 pub struct KeyIndexStatus {
     /// The first offset that is not indexed.
     pub indexed_to: u64,
+    /// True if that offset has left the disk.
+    pub needs_archive: bool,
     /// The size of its files.
     pub bytes: u64,
     /// The offset of a retained record whose key belongs to another partition.
@@ -58,8 +60,11 @@ impl PartitionReplica {
             false => end,
         };
         for _ in 0..STEPS_PER_ROUND {
-            if index.is_filled_to(2) {
-                self.flush(&index).await?;
+            // After a restart, the rows in memory would have to be built from the archive.
+            let needs_archive = self.is_only_archived(index.files_end().max(self.log_start_offset()));
+            let flushed_to = if needs_archive && !self.is_only_archived(index.end()) { index.end() } else { 0 };
+            if index.is_filled_to(2) || index.files_end() < flushed_to {
+                self.flush(&index, flushed_to).await?;
             }
             if index.end() >= end {
                 return Ok(false);
@@ -82,6 +87,7 @@ impl PartitionReplica {
         let (index, log_start_offset) = (self.key_index(partitions).await?, self.log_start_offset());
         Ok(KeyIndexStatus {
             indexed_to: index.end().max(log_start_offset),
+            needs_archive: self.is_only_archived(index.end().max(log_start_offset)),
             bytes: index.index_files().iter().map(IndexFile::file_bytes).sum(),
             misplaced: index.misplaced().filter(|offset| *offset >= log_start_offset),
         })
@@ -120,7 +126,7 @@ impl PartitionReplica {
     pub(in crate::partition) async fn index_step(&self, index: &Arc<KeyIndex>, end: u64) -> Result<(), FetchError> {
         let _indexing = self.indexing.lock().await;
         if index.is_filled_to(1) {
-            self.flush(index).await?;
+            self.flush(index, 0).await?;
         }
         let start = index.end();
         if start >= end {
@@ -172,9 +178,9 @@ impl PartitionReplica {
         self.decode(frames, add).await
     }
 
-    async fn flush(&self, index: &Arc<KeyIndex>) -> Result<(), FetchError> {
+    async fn flush(&self, index: &Arc<KeyIndex>, offset: u64) -> Result<(), FetchError> {
         let index = index.clone();
-        self.cold_reads.blocking(move || index.flush()).await?.map_err(unusable)
+        self.cold_reads.blocking(move || index.flush_to(offset)).await?.map_err(unusable)
     }
 
     /// Runs work that decodes batches, on another thread if it may take long.

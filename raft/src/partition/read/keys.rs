@@ -6,6 +6,7 @@
 use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
+use futures::future::join_all;
 use quorate_key_index::{KeyHash, KeyIndex, Row, Search};
 use quorate_log_engine::{Frame, FrameKind};
 use quorate_record::retain_records;
@@ -27,6 +28,9 @@ const ROWS_PER_SEARCH: usize = 256;
 const READ_BYTES_MAX: usize = 16 << 20;
 const BATCH_BYTES_MIN: usize = 8 << 10;
 
+/// The number of archived batches that are downloaded together, and the number of such rounds in one read.
+const DOWNLOADS_AT_ONCE: usize = 16;
+const DOWNLOAD_ROUNDS_MAX: usize = 4;
 /// The bytes per step of a read without an index.
 const SCAN_BYTES: usize = 1 << 20;
 
@@ -225,12 +229,25 @@ impl KeyView<'_> {
             read.next_offset = single_to;
         }
         let (mut rows, mut read_bytes, mut size) = (Vec::<Row>::new().into_iter(), 0, read.size());
+        let (mut downloaded_to, mut rounds) = (0, 0);
         while read.next_offset < end && read_bytes < READ_BYTES_MAX && size < query.bytes_max {
             let Some(row) = rows.find(|row| row.offset >= read.next_offset) else {
                 rows = self.rows(read.next_offset..end, false).await?.into_iter();
                 read.next_offset = rows.as_slice().first().map_or(end, |first| first.offset);
                 continue;
             };
+            if row.offset >= downloaded_to && self.replica.is_only_archived(row.offset) {
+                if rounds == DOWNLOAD_ROUNDS_MAX {
+                    break;
+                }
+                let next = [&row].into_iter().chain(rows.as_slice()).take(DOWNLOADS_AT_ONCE);
+                let offsets: Vec<u64> =
+                    next.map(|row| row.offset).filter(|offset| self.replica.is_only_archived(*offset)).collect();
+                (downloaded_to, rounds) = (offsets.last().map_or(0, |last| last + 1), rounds + 1);
+                let downloads =
+                    join_all(offsets.into_iter().map(|offset| async move { self.find(offset).await.map(drop) }));
+                downloads.await.into_iter().next().transpose()?;
+            }
             read_bytes += BATCH_BYTES_MIN;
             read.next_offset = match self.find(row.offset).await? {
                 Found::Visible(frame) => {
@@ -293,7 +310,9 @@ impl KeyView<'_> {
                     continue;
                 }
                 // Compaction removes the last record of a key only if it is an expired tombstone.
-                if !is_wanted && !is_transactional && offset >= self.committed.compaction.dropped_to {
+                let is_committed = !is_transactional
+                    || self.replica.is_only_archived(offset) && self.committed.is_surely_committed(offset);
+                if !is_wanted && is_committed && offset >= self.committed.compaction.dropped_to {
                     return Ok(Some((offset, Vec::new())));
                 }
                 offsets.end = offset;
@@ -342,7 +361,7 @@ impl KeyView<'_> {
 
     /// Reads the batch that holds an offset.
     pub(in crate::partition) async fn find(&self, offset: u64) -> Result<Found, FetchError> {
-        let frame = self.replica.read_at(self.committed, offset, 1).await?.frames.into_iter().next();
+        let frame = self.replica.read_at(self.committed, offset, 0).await?.frames.into_iter().next();
         let start = frame.as_ref().and_then(|frame| frame.stamp).map(|stamp| stamp.base_offset);
         let Some((frame, start)) = frame.zip(start.filter(|start| *start <= offset)) else { return Ok(Found::Removed) };
         if self.committed.is_open(&frame) {

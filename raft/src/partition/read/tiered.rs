@@ -58,6 +58,27 @@ impl PartitionReplica {
         }
     }
 
+    /// Returns true if a retained offset has left this replica's disk.
+    pub(in crate::partition) fn is_only_archived(&self, offset: u64) -> bool {
+        self.is_released(Seek::Offset(offset))
+    }
+
+    /// Returns the size of the chunks with the retained records that have left this replica's disk.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub async fn released_bytes(&self) -> Result<u64, FetchError> {
+        let (start, (first_local, _)) = (self.log_start_offset(), self.tiers());
+        if first_local <= start {
+            return Ok(0);
+        }
+        let chunks = self.released().await?.1;
+        let retained =
+            &chunks.list[chunks.list.partition_point(|chunk| chunk.name.offset <= start).saturating_sub(1)..];
+        let bytes = retained.iter().filter(|chunk| chunk.name.offset < first_local).map(|chunk| chunk.name.bytes).sum();
+        chunks.damage.clone().map_or(Ok(bytes), |damage| Err(damage.into()))
+    }
+
     async fn read_released(&self, start: Seek, bytes_max: usize) -> Result<Vec<Frame>, FetchError> {
         let (reader, chunks) = self.released().await?;
         Ok(reader.read(&chunks, start, bytes_max, self.background()).await?)
@@ -70,7 +91,7 @@ impl PartitionReplica {
         Some(Box::pin(async move { replica.read_released(Seek::Offset(offset), 1).await.map(drop) }))
     }
 
-    /// As [`frames`](Self::frames), but also from the archive.
+    /// As [`frames`](Self::frames), but also from the archive. With a `bytes_max` of 0, nothing is downloaded ahead.
     pub(in crate::partition) async fn tiered_frames(
         &self,
         start: Seek,
@@ -82,7 +103,7 @@ impl PartitionReplica {
                 Seek::Index(index) => ReadStart::Index(index),
                 Seek::Offset(offset) => ReadStart::Offset(offset),
             };
-            let frames = self.frames(local, end_index, bytes_max).await;
+            let frames = self.frames(local, end_index, bytes_max.max(1)).await;
             // They may have been purged during the read.
             if !self.is_released(start) {
                 return frames;

@@ -140,7 +140,7 @@ impl PartitionReplica {
             let later =
                 &transactions.pages[transactions.pages.partition_point(|page| page.offsets.end <= read.start)..];
             for page in later.iter().filter(|page| page.offsets.start < read.end) {
-                let read_page = self.tiered_frames(Seek::Index(page.index), page.index + 1, 1).await?;
+                let read_page = self.tiered_frames(Seek::Index(page.index), page.index + 1, 0).await?;
                 let frame =
                     read_page.first().filter(|frame| frame.index == page.index).ok_or(FetchError::Missing(offset))?;
                 let listed = decode_aborts(&frame.payload).map_err(|error| FetchError::BrokenOff(error.to_string()))?;
@@ -153,6 +153,13 @@ impl PartitionReplica {
 }
 
 impl Committed {
+    /// Returns true if no open or aborted transaction spans an offset, so that its record is committed whichever batch has it.
+    pub(in crate::partition) fn is_surely_committed(&self, offset: u64) -> bool {
+        let (pages, aborted) = (self.transactions.pages.iter(), self.transactions.aborted.iter());
+        let mut spans = pages.map(|page| &page.offsets).chain(aborted.map(|aborted| &aborted.offsets));
+        offset < self.stable_end() && !spans.any(|span| span.contains(&offset))
+    }
+
     /// Returns true if a batch belongs to an open transaction.
     pub(in crate::partition) fn is_open(&self, frame: &Frame) -> bool {
         let mut earlier = self.transactions.open().iter().filter(|open| open.first_offset < frame.next_offset);

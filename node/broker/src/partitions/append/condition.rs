@@ -16,15 +16,17 @@ use crate::{
 impl Checked {
     /// Appends the batch if the last record of its key is at `expected`, or if the key has none, and waits for a majority.
     ///
-    /// It may wait for other batches with the key, so it must not be in the queue of its connection.
+    /// It may wait for other batches with the key, so it must not be in the queue of its connection. If it `may_be_retry`, a conflict
+    /// reads the log, to rule out that an earlier attempt has succeeded.
     pub async fn append_if(
         mut self,
         member: &Arc<Member>,
         expected: Option<u64>,
+        may_be_retry: bool,
         deadline: Instant,
     ) -> Result<ProduceResponse, AppendRejection> {
         let mut audit = self.audit.begin();
-        let admitted = self.admit_if(member, expected, &mut audit, deadline).await;
+        let admitted = self.admit_if(member, expected, may_be_retry, &mut audit, deadline).await;
         Ok(admitted.inspect_err(|rejection| audit.reject(rejection))?.finish().await?)
     }
 
@@ -32,6 +34,7 @@ impl Checked {
         mut self,
         member: &Arc<Member>,
         expected: Option<u64>,
+        may_be_retry: bool,
         audit: &mut WriteAudit,
         deadline: Instant,
     ) -> Result<Admitted, AppendRejection> {
@@ -72,7 +75,11 @@ impl Checked {
             }
         };
         let batch_bytes = self.request.batch.len() as u64;
-        let ticket = match timeout_at(deadline, self.replica.check_key(partitions, &key, expected, &self.header)).await
+        let ticket = match timeout_at(
+            deadline,
+            self.replica.check_key(partitions, &key, expected, &self.header, may_be_retry),
+        )
+        .await
         {
             Ok(Ok(KeyCheck::Holds(term, turn))) => {
                 let (kind, time_ms) = (AppendKind::Conditional { term, supported }, self.replica.now_ms());
