@@ -1,6 +1,6 @@
 # The benchmarks, which docs/benchmarks.md describes. Included by the Makefile.
 
-.PHONY: bench bench-builds bench-sweep bench-kafka bench-compaction bench-transactions bench-keys bench-archive bench-http bench-engine
+.PHONY: bench bench-builds bench-sweep bench-kafka bench-compaction bench-transactions bench-keys bench-jobs bench-archive bench-http bench-engine
 
 bench: optimized
 	@scripts/bench.sh "$(OPTIMIZED)"
@@ -22,6 +22,9 @@ bench-transactions: optimized
 
 bench-keys: optimized
 	@scripts/bench-keys.py "$(OPTIMIZED)"
+
+bench-jobs: optimized
+	@scripts/bench-jobs.sh "$(OPTIMIZED)"
 
 bench-archive: optimized $(WEED)
 	$(CARGO) build --release --locked $(PROGRAMS) --example age-archive

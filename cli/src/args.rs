@@ -39,7 +39,7 @@ pub(crate) struct TopicArg {
     pub(crate) topic: TopicName,
 }
 
-fn timeout(text: &str) -> Result<Duration, String> {
+pub(crate) fn timeout(text: &str) -> Result<Duration, String> {
     match duration(text)? {
         Duration::ZERO => Err("must be greater than zero".to_owned()),
         duration if duration > TIMEOUT_MAX => Err("must be at most 1day".to_owned()),

@@ -18,6 +18,9 @@ pub(crate) enum Failure {
     /// An error of the SDK. Its message says what failed and why.
     #[error("{0}")]
     Client(#[from] quorate::Error),
+    /// The same, with a message whose remedy is a command.
+    #[error("{1}")]
+    Explained(Box<quorate::Error>, String),
     /// The SDK could not deliver a record.
     #[error("{0}")]
     Produce(#[from] quorate::ProduceError),
@@ -114,6 +117,7 @@ impl Failure {
     fn code(&self) -> Option<String> {
         let code = match self {
             Self::Client(error) => error.code(),
+            Self::Explained(error, _) => error.code(),
             Self::Produce(error) => error.code(),
             Self::Line { source, .. } => source.code(),
             Self::Transaction { source, .. } => source.code(),
@@ -123,9 +127,10 @@ impl Failure {
         code.map(|code| format!("{code:?}"))
     }
 
-    fn is_retryable(&self) -> bool {
+    pub(crate) fn is_retryable(&self) -> bool {
         match self {
             Self::Client(error) => error.is_retryable(),
+            Self::Explained(error, _) => error.is_retryable(),
             Self::Produce(error) => error.is_retryable(),
             Self::Line { source, .. } => source.is_retryable(),
             Self::Transaction { source, .. } => source.is_retryable(),

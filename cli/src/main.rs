@@ -25,6 +25,7 @@ mod recommendations;
 #[cfg(test)]
 mod reference;
 mod saved_login;
+mod search;
 mod secret;
 mod target;
 mod variables;

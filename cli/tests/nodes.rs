@@ -127,7 +127,10 @@ nothing was changed; start the missing nodes if you can; only if they are perman
         "partition": 1, "state": "recoverable", "replica": 22, "node": 2, "log_end_offset": 1204, "high_watermark": 1200,
         "damaged": false, "recovered": true, "others": [], "missing_nodes": [1, 3],
     });
-    assert_eq!(one, serde_json::json!({"topic": "orders", "partitions": [partition], "recovered": true}));
+    assert_eq!(
+        one,
+        serde_json::json!({"topic": "orders", "partitions": [partition], "recovered": true, "open_transactions": []})
+    );
     let all = local.run(&["topic", "recover", "orders", "--accept-data-loss"], b"");
     let said = String::from_utf8(all.stderr).unwrap();
     assert!(

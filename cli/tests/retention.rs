@@ -4,6 +4,8 @@
 
 mod compaction;
 mod keys;
+mod pipe;
+mod search;
 mod support;
 mod transactions;
 

@@ -52,6 +52,21 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), Failure>
     let (topic, format) =
         (&args.topic.topic, RecordFormat::select(context.format, args.format, RecordFormat::values())?);
     let client = context.connect().await?;
+    // The index has the version even if the record is only in the archive.
+    if args.key_version
+        && let info = client.topic(topic).await?
+        && client.topic_options(&info).await?.is_tiered()
+    {
+        let (key, timeline) = (args.key.as_bytes(), client.timeline(&info).await?);
+        let found = client
+            .key(topic, key.to_vec())
+            .read_raw(&info, quorate::KeyStream::END, 1, std::time::Duration::ZERO)
+            .await?;
+        if let Some(offset) = found.last_offset {
+            let version = timeline.version(quorate::partition_of_key(key, info.config.partitions), offset);
+            return context.show(&VersionView { version: version.to_string() });
+        }
+    }
     let history = client.key(topic, args.key.as_bytes().to_vec()).read_last().await?;
     if !history.is_indexed {
         warn_of_scan(&client.topic(topic).await?);
@@ -61,7 +76,7 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), Failure>
     }
     let Some(last) = history.records.last().filter(|last| last.record.value.is_some()) else {
         let why = history.last_offset().map_or_else(
-            || "it has no record, check its spelling".to_owned(),
+            || "it has no record in its partition, check its spelling".to_owned(),
             |offset| format!("it was deleted at offset {offset}"),
         );
         return Err(Failure::message(format!("topic {topic} has no value for the key {}: {why}", args.key.display())));

@@ -14,6 +14,7 @@ mod local;
 mod log;
 mod man;
 mod node;
+mod pipe;
 mod produce;
 mod quota;
 mod security;
@@ -78,6 +79,8 @@ pub(crate) enum Command {
     Produce(produce::ProduceArgs),
     /// Print the records of a topic
     Consume(consume::ConsumeArgs),
+    /// Transform or copy records into another topic, exactly once
+    Pipe(pipe::PipeArgs),
     /// Print the latest value of one key
     Get(get::GetArgs),
     /// Print the current value of each key of a topic
@@ -125,6 +128,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
             Command::Produce(args) => produce::run(&context, args).await,
             Command::Consume(args) => consume::run(&context, args).await,
             Command::Archive(command) => archive::run(&context, command).await,
+            Command::Pipe(args) => pipe::run(&context, args).await,
             Command::Get(args) => get::run(&context, args).await,
             Command::Table(args) => table::run(&context, args).await,
             Command::Bench(command) => bench::run(&context, command).await,

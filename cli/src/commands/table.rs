@@ -8,11 +8,11 @@ use clap::Args;
 use futures::{FutureExt, StreamExt};
 use quorate::{ErrorCode, TableChange, TableChanges};
 
-use super::consume::{NULL, RecordWriter, partitions};
+use super::consume::{NULL, RecordWriter, partitions, range};
 use crate::args::{self, TopicArg};
 use crate::closed_pipe;
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Failure, warn_of_incomplete};
 use crate::format::RecordFormat;
 
 #[derive(Debug, Args)]
@@ -64,9 +64,13 @@ pub(crate) async fn run(context: &Context, args: TableArgs) -> Result<(), Failur
     let default = if key.is_some() { RecordFormat::values() } else { RecordFormat::keys_and_values() };
     let format = RecordFormat::select(context.format, args.format, default)?;
     let client = context.connect().await?;
-    if !args.no_wait && !args.follow {
-        let info = client.topic(topic).await?;
-        client.wait_until_readable(&info, &partitions(&info, &[])?).await?;
+    let info = client.topic(topic).await?;
+    let all = partitions(&info, &[])?;
+    if args.no_wait {
+        range::held_back(topic, &range::ranges(&client, &info, &all, quorate::Isolation::Committed).await?)
+            .inspect(|why| warn_of_incomplete(why));
+    } else if !args.follow {
+        client.wait_until_readable(&info, &all).await?;
     }
     let bytes_max = usize::try_from(args.memory.as_u64()).unwrap_or(usize::MAX);
     let loading = client.table(topic).key(key).bytes_max(bytes_max).changes_bytes_max(bytes_max);
@@ -81,6 +85,12 @@ pub(crate) async fn run(context: &Context, args: TableArgs) -> Result<(), Failur
             "topic {topic} has no key {}, list its keys with `quorate table {topic}`",
             key.display()
         )));
+    }
+    if let misplaced @ 1.. = quorate_views::misplaced_keys(&entries, info.config.partitions) {
+        warn_of_incomplete(&format!(
+            "{misplaced} of the keys are outside the partition of the default partitioner; if partitions were added or producers use \
+             different partitioners, a newer value or a tombstone may be in another partition"
+        ));
     }
     let mut writer = RecordWriter::new(topic.to_string(), format, Some(&args.null), None)?;
     entries.into_iter().try_for_each(|entry| writer.write(&entry))?;

@@ -2,14 +2,13 @@
 //!
 //! The format specifiers, such as `%v`, are the common ones of kcat and rpk. Where those disagree, kcat counts.
 
-mod csv;
 mod escape;
 
 use std::io::{self, Write};
 use std::str::FromStr;
 
 use quorate_cluster_config::visible_bytes;
-use quorate_views::RecordView;
+use quorate_views::{RecordLayout, RecordView, write_headers};
 
 pub(crate) use self::escape::{EscapeError, separator};
 use crate::error::Failure;
@@ -22,8 +21,10 @@ pub(crate) enum RecordFormat {
     Text(Vec<Piece>),
     /// One JSON object per line.
     Json,
+    /// The same with selected fields, or with JSON values.
+    JsonFields(RecordLayout),
     /// A header row, and one row per record.
-    Csv,
+    Csv(RecordLayout),
 }
 
 /// A part of a text format.
@@ -72,7 +73,7 @@ impl RecordFormat {
         match (output, asked) {
             (Format::Table, asked) => Ok(asked.unwrap_or(default)),
             (Format::Json, None | Some(Self::Json)) => Ok(Self::Json),
-            (Format::Json, Some(Self::Text(_) | Self::Csv)) => Err(Failure::Usage(
+            (Format::Json, Some(_)) => Err(Failure::Usage(
                 "--output json prints records as JSON and cannot be combined with another --format, omit one of them"
                     .to_owned(),
             )),
@@ -88,10 +89,22 @@ impl RecordFormat {
     }
 
     /// Returns the output that precedes the first record.
-    pub(crate) fn header(&self) -> &'static [u8] {
+    pub(crate) fn header(&self) -> String {
+        if let Self::Csv(layout) = self { layout.csv_header() } else { String::new() }
+    }
+
+    /// Applies `--fields` and `--json-values`.
+    pub(crate) fn with_fields(self, fields: &[String], has_json_values: bool) -> Result<Self, Failure> {
+        let list = (!fields.is_empty()).then(|| fields.join(","));
+        let layout = RecordLayout::new(list.as_deref(), has_json_values).map_err(Failure::Usage)?;
         match self {
-            Self::Csv => csv::HEADER,
-            Self::Text(_) | Self::Json => b"",
+            _ if fields.is_empty() && !has_json_values => Ok(self),
+            Self::Json => Ok(Self::JsonFields(layout)),
+            Self::Csv(_) if !has_json_values => Ok(Self::Csv(layout)),
+            _ => Err(Failure::Usage(
+                "--fields needs --format json or csv, and --json-values needs --format json, change the format"
+                    .to_owned(),
+            )),
         }
     }
 
@@ -99,7 +112,8 @@ impl RecordFormat {
     pub(crate) fn write(&self, record: &RecordView<'_>, out: &mut impl Write) -> io::Result<()> {
         match self {
             Self::Text(pieces) => pieces.iter().try_for_each(|piece| piece.write(record, out)),
-            Self::Csv => csv::write(record, out),
+            Self::Csv(layout) => layout.write_csv(record, out),
+            Self::JsonFields(layout) => layout.write_json(record, out),
             Self::Json => {
                 serde_json::to_writer(&mut *out, record)?;
                 out.write_all(b"\n")
@@ -112,8 +126,12 @@ impl RecordFormat {
     pub(crate) fn write_readable(&self, record: &RecordView<'_>, out: &mut impl Write) -> io::Result<()> {
         let pieces = match self {
             Self::Text(pieces) => pieces,
-            Self::Json => return writeln!(out, "{}", readable_json(&serde_json::to_string(record)?)),
-            Self::Csv => return csv::write(record, out),
+            Self::Json | Self::JsonFields(_) => {
+                let mut line = Vec::new();
+                self.write(record, &mut line)?;
+                return out.write_all(readable_json(&String::from_utf8_lossy(&line)).as_bytes());
+            }
+            Self::Csv(_) => return self.write(record, out),
         };
         pieces.iter().try_for_each(|piece| {
             if matches!(piece, Piece::Literal(_)) {
@@ -132,7 +150,7 @@ impl FromStr for RecordFormat {
     fn from_str(text: &str) -> Result<Self, FormatError> {
         match text {
             "json" => return Ok(Self::Json),
-            "csv" => return Ok(Self::Csv),
+            "csv" => return Ok(Self::Csv(RecordLayout::default())),
             // As a template, a word would be printed in place of each record, and a group would commit them all.
             _ if text.contains(char::is_alphabetic) && !text.contains(['%', '\\']) => return Err(FormatError::Name),
             _ => {}
@@ -191,15 +209,7 @@ impl Piece {
             Self::KeySize => write!(out, "{}", record.key.as_ref().map_or(-1, |key| key.len().cast_signed())),
             Self::ValueSize => write!(out, "{}", record.value.as_ref().map_or(-1, |value| value.len().cast_signed())),
             Self::Timestamp => write!(out, "{}", record.timestamp_ms),
-            Self::Headers => {
-                for (position, header) in record.headers.iter().enumerate() {
-                    out.write_all(if position == 0 { b"" } else { b"," })?;
-                    out.write_all(header.key.as_bytes())?;
-                    out.write_all(b"=")?;
-                    out.write_all(header.value.as_deref().unwrap_or_default())?;
-                }
-                Ok(())
-            }
+            Self::Headers => write_headers(&record.headers, out),
         }
     }
 }

@@ -133,7 +133,7 @@ fn offsets_beyond_the_end_or_of_a_dropped_topic_can_be_corrected() {
     assert_eq!(text(&local, "consume old --group app"), "b\n");
 
     text(&local, r"consume old --escaped-group --group a\x00\\x00");
-    assert!(failure(&local, 1, r"group describe a\x00\\x00").contains("does not exist"));
+    assert!(failure(&local, 1, r"group describe a\x00\\x00").contains(r"a\x00\\x00"));
     assert_eq!(json(&local, r"group delete --yes --escaped-group a\x00\\x00")["group"], "a\0\\x00");
 
     let mut member = local.spawn("consume new --group app --follow --count 2");
@@ -144,4 +144,23 @@ fn offsets_beyond_the_end_or_of_a_dropped_topic_can_be_corrected() {
     assert_eq!(json(&local, "group describe app")["partitions"].as_array().unwrap().len(), 1);
     run(&local, "produce new", "c");
     assert!(member.wait().unwrap().success());
+}
+
+#[test]
+fn moved_keys_and_trimmed_offsets_are_reported_with_a_remedy_that_works() {
+    let local = Local::start_real("1");
+    text(&local, "topic create old --replication-factor 1 --compact");
+    text(&local, "topic create NEW --replication-factor 1 --compact --index-keys --partitions 3");
+    run(&local, "produce old --key-separator :", "a:1\nb:1\nc:1");
+    text(&local, "consume old --group app --count 1");
+    text(&local, "topic alter old --partitions 3 --yes");
+    run(&local, "produce old --key a", "2");
+    run(&local, "produce old --tombstone", "b");
+    assert!(run(&local, "table old b", "").1.contains("incomplete: 1 of the keys"));
+    local.paste(recommended(&failure(&local, 1, "topic alter old --index-keys"), "consume"), b"");
+    assert_eq!(run(&local, "table NEW", ""), ("a\t2\nc\t1\n".to_owned(), String::new()));
+
+    assert!(run(&local, "topic trim old --partition 0 --before 2 --yes", "").1.contains("current values"));
+    local.paste(&format!("{} --yes", recommended(&failure(&local, 1, "consume old --group app"), "group reset")), b"");
+    assert!(text(&local, "consume old --group app --format %k").contains('c'));
 }

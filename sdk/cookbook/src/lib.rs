@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | event sourcing: aggregates with optimistic concurrency, snapshots and a projection | [`event_sourcing`] | `cargo run -p quorate-cookbook --example event_sourcing` |
 //! | event sourcing with decisions across all aggregates of a partition | [`partition_event_sourcing`] | |
+//! | erasing one person from an event store, by destroying their encryption key | [`erasure`] | |
 //! | audit trail: append-only, with a tamper-evident hash chain | [`audit_trail`] | `… --example audit_trail` |
 //! | a replayable pipeline into a database, exactly once | [`pipeline`] | `… --example pipeline` |
 //! | a pipeline between topics with a dead-letter topic, exactly once in transactions | [`invoicing`] | `… --example invoicing` |
@@ -17,6 +18,7 @@
 pub mod audit_trail;
 pub mod balances;
 pub mod bridge;
+pub mod erasure;
 pub mod event_sourcing;
 pub mod fan_out;
 pub mod feature_flags;

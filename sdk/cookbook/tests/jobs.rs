@@ -263,3 +263,22 @@ async fn each_order_has_one_result_although_workers_and_a_node_are_killed() {
         assert_eq!((results.len(), sources.len()), (count, count), "{topic}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_erased_person_cannot_be_read_and_the_others_can() {
+    let cluster = Cluster::start(3).await.unwrap();
+    let client = cluster.client().await.unwrap();
+    let people = quorate_cookbook::erasure::People::open(&client, topic("events"), topic("keys")).await.unwrap();
+    for person in ["p1", "p2"] {
+        people.register(person).await.unwrap();
+        people.append(person, b"moved to Oslo").await.unwrap();
+    }
+    people.erase("p1", Duration::from_secs(60)).await.unwrap();
+    assert_eq!(people.history("p1").await.unwrap(), None);
+    assert_eq!(people.history("p2").await.unwrap().unwrap(), [b"moved to Oslo"]);
+    assert!(people.register("p1").await.is_err() && people.append("p1", b"back").await.is_err());
+    let keys = client.key(&topic("keys"), "p1").read().await.unwrap().records;
+    assert!(keys.iter().all(|key| key.record.value.as_ref().unwrap().is_empty()), "{keys:?}");
+    let event = client.key(&topic("events"), "p1").get().await.unwrap().unwrap();
+    assert!(!event.windows(4).any(|part| part == b"Oslo"));
+}

@@ -5,6 +5,7 @@
 //!
 //! Only the functions that take a client send requests.
 
+mod archive;
 mod cluster;
 mod compaction;
 mod group;
@@ -20,6 +21,8 @@ mod record_pieces;
 mod recovery;
 mod replica;
 mod reset;
+mod search;
+mod storage;
 mod suggestion;
 mod tasks;
 mod topic;
@@ -30,8 +33,9 @@ use std::time::Duration;
 
 use quorate_cluster_config::is_control;
 
+pub use archive::{ArchivePointView, ArchiveView, PeriodView, PointsView, RestoreProgressView};
 pub use cluster::{ClusterView, MetadataRecoveryView};
-pub use compaction::{CompactionView, ErasureView, PassView};
+pub use compaction::{CompactionView, ErasureView, PassView, misplaced_keys};
 pub use group::{
     GroupDeletedView, GroupPartitionView, GroupSummaryView, GroupView, MemberView, OffsetsDeletedView,
     ResetPartitionView, ResetView,
@@ -47,6 +51,8 @@ pub use record_parser::{RecordJsonError, parse_addressed_record, parse_record};
 pub use recovery::{OutlookView, RecoverView, RecoveryPlanView, SurvivorView, Verdict};
 pub use replica::{ReplicaState, ReplicaView};
 pub use reset::{ResetError, ResetOffsets, apply_reset, committed_offsets, plan_reset};
+pub use search::{Match, RecordFilter, RecordLayout, quote_json_value, write_headers};
+pub use storage::{StorageView, storage};
 pub use suggestion::unknown_name;
 pub use tasks::{CancelledView, LeavingView, MoveView, RebalanceView, TasksView};
 pub use topic::{

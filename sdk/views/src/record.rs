@@ -37,7 +37,7 @@ impl Serialize for RecordView<'_> {
     }
 }
 
-struct Headers<'a>(&'a [Header]);
+pub(crate) struct Headers<'a>(pub(crate) &'a [Header]);
 
 impl Serialize for Headers<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

@@ -21,7 +21,7 @@ const PARTITIONS_ASKED_MAX: usize = 64;
 const AT_RISK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A transactional id and its latest transaction.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, utoipa::ToSchema)]
 pub struct TransactionView {
     /// The transactional id.
     pub id: String,

@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use clap::{Args, Subcommand};
-use quorate::{ArchiveRequest, ArchiveStatus, ArchiveVerification, Client, TopicName};
+use quorate::{ArchiveRequest, ArchiveStatus, ArchiveVerification, Client};
 use quorate_cluster_config::{moment, visible};
+use quorate_views::ArchiveView;
 use serde::Serialize;
 use serde_json::json;
 
@@ -76,34 +77,6 @@ pub(crate) struct WaitArg {
 }
 
 #[derive(Serialize)]
-struct StatusView {
-    enabled: bool,
-    location: Option<String>,
-    interval_ms: Option<u64>,
-    keep_ms: Option<u64>,
-    point: Option<PointView>,
-    backlog_entries: u64,
-    error: Option<String>,
-    damage: Option<String>,
-    restores: Vec<RestoreView>,
-    partitions_reading_source: u32,
-}
-
-#[derive(Serialize)]
-struct PointView {
-    hash: String,
-    time_ms: i64,
-    age_ms: u64,
-}
-
-#[derive(Serialize)]
-struct RestoreView {
-    topic: String,
-    partitions_available: u32,
-    partitions: u32,
-}
-
-#[derive(Serialize)]
 struct VerifiedView {
     points: u64,
     bytes: u64,
@@ -162,7 +135,7 @@ pub(crate) async fn run(context: &Context, command: ArchiveCommand) -> Result<()
             };
         }
     };
-    context.show(&StatusView::from(status))
+    context.show(&ArchiveView::from(status))
 }
 
 pub(crate) async fn enable(
@@ -232,33 +205,7 @@ fn show_verification(context: &Context, found: ArchiveVerification, advice: &str
     Err(Failure::message(format!("the archive has failed the verification{advice}")))
 }
 
-impl From<ArchiveStatus> for StatusView {
-    fn from(status: ArchiveStatus) -> Self {
-        let restore = |(topic, partitions_available, partitions): (TopicName, _, _)| RestoreView {
-            topic: topic.to_string(),
-            partitions_available,
-            partitions,
-        };
-        Self {
-            enabled: status.schedule.is_some(),
-            location: status.location,
-            interval_ms: status.schedule.map(|(interval, _)| milliseconds(interval)),
-            keep_ms: status.schedule.map(|(_, keep)| milliseconds(keep)),
-            point: status.point.map(|point| PointView {
-                hash: point.hash,
-                time_ms: point.time_ms,
-                age_ms: milliseconds(point.age),
-            }),
-            backlog_entries: status.backlog_entries,
-            error: status.error,
-            damage: status.damage,
-            restores: status.restores.into_iter().map(restore).collect(),
-            partitions_reading_source: status.inheriting_partitions,
-        }
-    }
-}
-
-impl View for StatusView {
+impl View for ArchiveView {
     fn text(&self) -> String {
         let schedule = self.interval_ms.zip(self.keep_ms);
         let schedule =

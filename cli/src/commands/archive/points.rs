@@ -3,7 +3,7 @@
 use clap::Args;
 use quorate::{RestorePeriod, TopicName};
 use quorate_cluster_config::moment;
-use serde::Serialize;
+use quorate_views::{PeriodView, PointsView};
 
 use super::{
     SEARCH_TIMEOUT,
@@ -31,24 +31,6 @@ pub(crate) struct PointsArgs {
     from: FromArg,
 }
 
-#[derive(Serialize)]
-struct PointsView {
-    periods: Vec<PeriodView>,
-}
-
-#[derive(Serialize)]
-struct PeriodView {
-    location: String,
-    topic: Option<String>,
-    topic_id: Option<u64>,
-    ended: bool,
-    whole: bool,
-    first_ms: i64,
-    last_ms: i64,
-    points: u64,
-    damage: Option<String>,
-}
-
 pub(super) async fn run(context: &Context, PointsArgs { topic, from }: PointsArgs) -> Result<(), Failure> {
     let context = context.with_timeout_default(SEARCH_TIMEOUT);
     let periods: Vec<RestorePeriod> = match from.from {
@@ -67,11 +49,7 @@ pub(super) async fn run(context: &Context, PointsArgs { topic, from }: PointsArg
     for damage in periods.iter().filter_map(|period| period.damage.as_ref()) {
         warn(&format!("{damage}; try other times with --dry-run"));
     }
-    let view = |RestorePeriod { location, topic, has_ended, is_whole, first_ms, last_ms, points, damage, .. }| {
-        let (topic, topic_id) = topic.map(|(name, id)| (name.to_string(), id.0)).unzip();
-        PeriodView { location, topic, topic_id, ended: has_ended, whole: is_whole, first_ms, last_ms, points, damage }
-    };
-    context.show(&PointsView { periods: periods.into_iter().map(view).collect() })
+    context.show(&PointsView::from(periods))
 }
 
 impl View for PointsView {

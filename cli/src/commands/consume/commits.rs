@@ -1,7 +1,7 @@
-//! Finds committed offsets that were beyond the end of their partition. Kafka clients can commit any offset.
+//! Finds committed offsets that are or were outside their partition. Kafka clients can commit any offset.
 
 use futures::{StreamExt, TryStreamExt, stream};
-use quorate::{Client, CommittedOffset, Isolation, Name, OffsetQuery, TopicInfo};
+use quorate::{Client, CommittedOffset, Error, GroupConsumer, Isolation, Name, OffsetQuery, TopicInfo, TopicName};
 use quorate_views::committed_offsets;
 
 use super::range::PARTITIONS_ASKED_MAX;
@@ -9,10 +9,10 @@ use crate::commands::group::last_argument;
 use crate::error::{Failure, warn_of_incomplete};
 
 /// The margin between the clocks of a group's coordinator and a partition's leader.
-const CLOCK_SKEW_MS: i64 = 5_000;
+const CLOCK_SKEW_MS: i64 = 500;
 
 /// Fails if the group would skip future records of the topic, and warns if it skips some that have arrived since its commit.
-pub(super) async fn check(client: &Client, group: &Name, topic: &TopicInfo) -> Result<(), Failure> {
+pub(crate) async fn check(client: &Client, group: &Name, topic: &TopicInfo) -> Result<(), Failure> {
     let (name, mut committed) = (&topic.name, committed_offsets(client, group).await?);
     committed.retain(|(id, _)| id.topic == topic.id);
     let checks = stream::iter(committed).map(|(id, CommittedOffset { offset, committed_at_ms })| async move {
@@ -34,4 +34,22 @@ pub(super) async fn check(client: &Client, group: &Name, topic: &TopicInfo) -> R
         Ok(())
     });
     checks.buffered(PARTITIONS_ASKED_MAX).try_collect().await
+}
+
+/// Adds the remedy to the error of a member whose next record cannot be read.
+pub(crate) fn explain(error: Error, member: &GroupConsumer, group: &Name, topic: &TopicName) -> Failure {
+    let (partition, to, why) = match (&error, member.unreadable()) {
+        (_, Some(found)) => (found.partition.index, found.offsets.end, format!("cannot read {found}")),
+        (&Error::OffsetOutOfRange { ref place, offset, log_start_offset, .. }, _) if offset < log_start_offset => (
+            place.partition.unwrap_or(0),
+            log_start_offset,
+            format!("cannot read {place} at offset {offset}: the records before {log_start_offset} were deleted"),
+        ),
+        _ => return error.into(),
+    };
+    let group = last_argument(group);
+    let message = format!(
+        "{why}; to skip them, run `quorate group reset --topic {topic} --partition {partition} --to {to} {group}`"
+    );
+    Failure::Explained(Box::new(error), message)
 }

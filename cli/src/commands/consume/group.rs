@@ -148,7 +148,9 @@ impl GroupRead<'_> {
         member: &mut GroupConsumer,
         writer: &mut RecordWriter,
     ) -> Result<(), Failure> {
-        let Some(found) = member.unreadable().cloned() else { return Err(error.into()) };
+        let Some(found) = member.unreadable().cloned() else {
+            return Err(commits::explain(error, member, self.group, &self.topic.name));
+        };
         let end = if self.is_endless { u64::MAX } else { self.ends.of(found.partition.index) };
         if found.offsets.start < end {
             writer.report_skip(&found)?;

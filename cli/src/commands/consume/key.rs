@@ -19,14 +19,21 @@ pub(crate) fn warn_of_scan(topic: &TopicInfo) {
     }
 }
 
-/// Returns a reader of the key at a position.
+/// A reader of one key, with the records to print.
+pub(super) struct KeyRead {
+    records: KeyFollower,
+    end: u64,
+    timestamps: Option<std::ops::Range<i64>>,
+}
+
+/// Returns a reader of the key between two positions.
 pub(super) async fn open(
     context: &Context,
     client: &Client,
     topic: &TopicInfo,
     key: Vec<u8>,
-    (from, by): (From, TimeKind),
-) -> Result<KeyFollower, Failure> {
+    (from, until, by): (From, Option<From>, TimeKind),
+) -> Result<KeyRead, Failure> {
     let partition = partition_of_key(&key, topic.config.partitions);
     let look_up = |query| {
         context.within(
@@ -34,27 +41,36 @@ pub(super) async fn open(
             readable_offset(client, topic, partition, (query, by), Isolation::Committed),
         )
     };
-    let offset = match from {
-        From::First => 0,
-        From::Offset(offset) => offset,
-        From::Last => look_up(OffsetQuery::Last).await?,
-        From::AtTime(ms) => look_up(OffsetQuery::AtTime { ms }).await?,
-        From::Newest(count) => {
-            return Err(Failure::Usage(format!(
-                "--from -{count} cannot be combined with --key, give an offset or a time, or print the last record with \
-                 `quorate get {} KEY`",
-                topic.name
-            )));
+    let resolve = async |flag, position| match position {
+        From::First => Ok(0),
+        From::Offset(offset) => Ok(offset),
+        From::Last => look_up(OffsetQuery::Last).await,
+        From::AtTime(ms) => look_up(OffsetQuery::AtTime { ms }).await,
+        From::Newest(count) => Err(Failure::Usage(format!(
+            "{flag} -{count} cannot be combined with --key, give an offset or a time, or print the last record with `quorate get {} KEY`",
+            topic.name
+        ))),
+    };
+    let offset = resolve("--from", from).await?;
+    let (end, timestamps) = match (until, by) {
+        (Some(From::AtTime(until)), TimeKind::Timestamp) => {
+            (u64::MAX, Some(if let From::AtTime(ms) = from { ms } else { i64::MIN }..until))
         }
+        (Some(until), _) => (resolve("--until", until).await?, None),
+        (None, _) => (u64::MAX, None),
     };
     if !context.within("fetching the topic", client.topic_options(topic)).await?.has_key_index() {
         warn_of_scan(topic);
     }
-    Ok(client.key(&topic.name, key).follow(offset))
+    Ok(KeyRead { records: client.key(&topic.name, key).follow(offset), end, timestamps })
 }
 
 /// Prints the records of the key, up to `--count`.
-pub(super) async fn print(mut records: KeyFollower, writer: &mut RecordWriter, follow: bool) -> Result<(), Failure> {
+pub(super) async fn print(
+    KeyRead { mut records, end, timestamps }: KeyRead,
+    writer: &mut RecordWriter,
+    follow: bool,
+) -> Result<(), Failure> {
     while !writer.is_full() {
         let mut next =
             std::pin::pin!(async { if follow { records.next().await.map(Some) } else { records.try_next().await } });
@@ -65,8 +81,10 @@ pub(super) async fn print(mut records: KeyFollower, writer: &mut RecordWriter, f
                 next.await
             }
         };
-        let Some(record) = next? else { break };
-        writer.write(&record)?;
+        let Some(record) = next?.filter(|record| record.offset < end) else { break };
+        if timestamps.as_ref().is_none_or(|range| range.contains(&record.record.timestamp_ms)) {
+            writer.write(&record)?;
+        }
     }
     Ok(())
 }

@@ -1,11 +1,11 @@
 //! `quorate consume`
 
-mod commits;
+pub(super) mod commits;
 mod ends;
 mod group;
 mod key;
 mod newest;
-mod range;
+pub(super) mod range;
 mod writer;
 
 use std::ffi::OsString;
@@ -26,6 +26,7 @@ use crate::context::Context;
 use crate::error::{Failure, warn, warn_of_incomplete};
 use crate::format::RecordFormat;
 use crate::moment::{self, ByArg};
+use crate::search::{self, FilterArgs, Search};
 
 /// The timeout of a single poll. Longer waits take several polls.
 const POLL_WAIT: Duration = Duration::from_millis(500);
@@ -52,6 +53,10 @@ or --follow, consume stops once the group has read all records that existed at s
 With --key, only the committed records of that key are printed. Without --follow, consume stops after the last one, \
 even if --count is larger. In a topic without --index-keys, the key's whole partition is read.
 
+{filters} --count counts matches, and waits for more only with --follow. A group also commits the records that do not match.
+
+--fields takes the same fields, and topic, partition, offset and headers. It and --json-values make json the default format.
+
 --format accepts the placeholders %t topic, %p partition, %o offset, %k key, %v or %s value, %d or %T timestamp in ms, \
 %h headers, %K and %S the sizes of key and value (-1 for none), %% a percent sign, and the escapes \\n \\r \\t \\0 \\\\ \\xHH. No newline is added, so end the \
 format with \\n. `json` prints one object per line; a key or value that is not UTF-8 appears as key_base64 or \
@@ -73,9 +78,10 @@ Examples:
   quorate consume orders --key order-17 --follow
   quorate consume orders --from -20 --follow
   quorate consume orders --from 2026-01-30 --until 2026-01-31 --by timestamp
+  quorate consume orders --where 'value.total>100' --fields key,value.total --format csv
   quorate consume orders --from @-1h --any-replica
   quorate consume orders --group billing --follow
-  quorate consume orders --from last --follow --format '%p %o %k %v\\n'", times = moment::HELP))]
+  quorate consume orders --from last --follow --format '%p %o %k %v\\n'", times = moment::HELP, filters = search::HELP))]
 pub(crate) struct ConsumeArgs {
     #[command(flatten)]
     topic: TopicArg,
@@ -88,7 +94,7 @@ pub(crate) struct ConsumeArgs {
     #[command(flatten)]
     escapes: super::group::GroupEscapes,
     /// Print only the records with this key
-    #[arg(long, value_name = "KEY", conflicts_with_all = ["partition", "group", "until", "any_replica", "uncommitted", "skip_unreadable"])]
+    #[arg(long, value_name = "KEY", conflicts_with_all = ["partition", "group", "any_replica", "uncommitted", "skip_unreadable"])]
     key: Option<OsString>,
     /// Start position: first, last, an offset, the last N records or a time
     #[arg(long, value_name = "first|last|OFFSET|-N|TIME", default_value = "first", allow_hyphen_values = true)]
@@ -98,6 +104,8 @@ pub(crate) struct ConsumeArgs {
     until: Option<range::From>,
     #[command(flatten)]
     by: ByArg,
+    #[command(flatten)]
+    filter: FilterArgs,
     /// Read from followers rather than leaders; they may lag slightly
     #[arg(long)]
     any_replica: bool,
@@ -116,6 +124,12 @@ pub(crate) struct ConsumeArgs {
     /// Output format of each record [default: '%v\n'; with --output json: json]
     #[arg(long, value_name = "FORMAT|json|csv")]
     format: Option<RecordFormat>,
+    /// Print only these fields as JSON or CSV, such as offset,key,value.user.name
+    #[arg(long, value_name = "FIELD,…")]
+    fields: Vec<String>,
+    /// Print values that are JSON objects, arrays, numbers or booleans as such, not as strings
+    #[arg(long)]
+    json_values: bool,
     #[arg(
         long,
         value_name = "TEXT",
@@ -128,13 +142,21 @@ pub(crate) async fn run(context: &Context, mut args: ConsumeArgs) -> Result<(), 
     args.group = args.group.map(|group| args.escapes.resolve(group));
     let by = args.by.kind(args.from.is_time() || args.until.is_some_and(From::is_time))?;
     check_positions(&args)?;
-    let format = RecordFormat::select(context.format, args.format, RecordFormat::values())?;
+    let default = if args.fields.is_empty() && !args.json_values { RecordFormat::values() } else { RecordFormat::Json };
+    let format =
+        RecordFormat::select(context.format, args.format, default)?.with_fields(&args.fields, args.json_values)?;
+    let search = args.filter.filter()?.map(|filter| Search::new(filter, args.follow));
+    let waits_at_end = args.follow || args.count.is_some() && search.is_none();
     let client = context.connect().await?;
     let topic = &args.topic.topic;
     let info = context.within("fetching the topic", client.topic(topic)).await?;
     if let Some(key) = args.key {
-        let records = key::open(context, &client, &info, key.into_vec(), (args.from, by)).await?;
+        if args.until.is_some() && args.follow {
+            return Err(Failure::Usage("--key cannot be combined with both --until and --follow, omit one".to_owned()));
+        }
+        let records = key::open(context, &client, &info, key.into_vec(), (args.from, args.until, by)).await?;
         let mut writer = RecordWriter::new(topic.to_string(), format, args.null.as_deref(), args.count)?;
+        writer.search = search;
         let written = unless_closed(key::print(records, &mut writer, args.follow)).await;
         return writer.flush().and(written);
     }
@@ -148,14 +170,14 @@ pub(crate) async fn run(context: &Context, mut args: ConsumeArgs) -> Result<(), 
     {
         warn(&format!("{ahead}: no existing records will be read"));
     }
-    if let Some(held_back) = range::held_back(topic, &ranges).filter(|_| !args.follow && args.count.is_none()) {
+    if let Some(held_back) = range::held_back(topic, &ranges).filter(|_| !waits_at_end) {
         warn_of_incomplete(&held_back);
     }
     let mut ends = Ends::new(&client, &info, by, isolation, ranges);
     if let (Some(From::AtTime(until)), TimeKind::Timestamp) = (args.until, by) {
         match (&args.group, args.from) {
             (Some(_), _) => warn_of_incomplete(
-                "a group stops at the first timestamp after --until, although earlier ones may follow; omit --group to get all",
+                "a group stops at the first timestamp after --until, although earlier ones may follow, and prints all records up to there; omit --group to get exactly the range",
             ),
             (None, From::AtTime(from)) => ends.window = Some(from..until),
             (None, _) => ends.window = Some(i64::MIN..until),
@@ -164,10 +186,10 @@ pub(crate) async fn run(context: &Context, mut args: ConsumeArgs) -> Result<(), 
     if let Some(until) = args.until {
         context.within("fetching the offsets", ends.move_to(until, args.follow)).await?;
     }
-    let waits = args.until.is_none() && (args.follow || args.count.is_some());
+    let waits = args.until.is_none() && waits_at_end;
     let serve_from = if args.any_replica { ServeFrom::AnyReplica } else { ServeFrom::Leader };
     let mut writer = RecordWriter::new(topic.to_string(), format, args.null.as_deref(), args.count)?;
-    writer.skips_unreadable = args.skip_unreadable;
+    (writer.skips_unreadable, writer.search) = (args.skip_unreadable, search);
     if let Some(group) = &args.group {
         let read = GroupRead {
             group,
@@ -195,6 +217,10 @@ pub(crate) async fn run(context: &Context, mut args: ConsumeArgs) -> Result<(), 
         }
     }
 
+    if let Some(search) = writer.search.as_mut().filter(|_| !args.follow) {
+        search.total =
+            ends.ranges.iter().map(|range| Some(range.end.saturating_sub(consumer.position(range.partition)?))).sum();
+    }
     let read = async {
         if waits {
             return follow(context, &mut consumer, &mut writer, args.follow).await;

@@ -81,12 +81,12 @@ impl std::convert::From<From> for Position {
 
 /// The offsets that a partition held when the command began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Range {
-    pub(super) partition: u32,
+pub(crate) struct Range {
+    pub(crate) partition: u32,
     /// The first retained offset.
-    pub(super) start: u64,
+    pub(crate) start: u64,
     /// The end for this reader: the last stable offset, unless it reads uncommitted records.
-    pub(super) end: u64,
+    pub(crate) end: u64,
     pub(super) high_watermark: u64,
 }
 
@@ -109,7 +109,7 @@ pub(crate) fn partitions(info: &TopicInfo, asked: &[u32]) -> Result<Vec<u32>, Fa
 }
 
 /// Asks the leaders for the first offset and the end of each partition.
-pub(super) async fn ranges(
+pub(crate) async fn ranges(
     client: &Client,
     topic: &TopicInfo,
     partitions: &[u32],
@@ -144,7 +144,7 @@ pub(super) fn check(topic: &TopicName, ranges: &[Range], from: From) -> Result<(
 }
 
 /// Returns a note about the records that open transactions hold back, if there are any.
-pub(super) fn held_back(topic: &TopicName, ranges: &[Range]) -> Option<String> {
+pub(crate) fn held_back(topic: &TopicName, ranges: &[Range]) -> Option<String> {
     let mut held = ranges.iter().filter(|range| range.end < range.high_watermark);
     let Range { partition, end, .. } = held.next()?;
     let others = match held.count() {

@@ -7,6 +7,7 @@ use quorate_views::RecordView;
 
 use crate::error::{Failure, warn};
 use crate::format::RecordFormat;
+use crate::search::Search;
 
 const BUFFER_BYTES: usize = 256 * 1024;
 /// The text for the value of a tombstone on a terminal, and among the changes of a table.
@@ -25,6 +26,7 @@ pub(crate) struct RecordWriter {
     is_terminal: bool,
     /// True with `--skip-unreadable`.
     pub(super) skips_unreadable: bool,
+    pub(super) search: Option<Search>,
     out: BufWriter<StdoutLock<'static>>,
 }
 
@@ -39,9 +41,9 @@ impl RecordWriter {
         let out = io::stdout().lock();
         let is_terminal = out.is_terminal();
         let mut out = BufWriter::with_capacity(BUFFER_BYTES, out);
-        out.write_all(format.header()).map_err(Failure::Output)?;
+        out.write_all(format.header().as_bytes()).map_err(Failure::Output)?;
         let tombstone_format = format.with_null(null.unwrap_or(if is_terminal { NULL } else { "" }));
-        Ok(Self { topic, format, tombstone_format, wanted, is_terminal, skips_unreadable: false, out })
+        Ok(Self { topic, format, tombstone_format, wanted, is_terminal, skips_unreadable: false, search: None, out })
     }
 
     /// Whether all wanted records are written.
@@ -51,6 +53,18 @@ impl RecordWriter {
 
     pub(crate) fn write(&mut self, consumed: &ConsumedRecord) -> Result<(), Failure> {
         let ConsumedRecord { partition, offset, ref record, .. } = *consumed;
+        if let Some(search) = &mut self.search {
+            if search.is_due() {
+                self.out.flush().map_err(Failure::Output)?;
+                search.show();
+            }
+            if !search.accepts(record) {
+                return Ok(());
+            }
+            if self.is_terminal {
+                search.hide();
+            }
+        }
         let view = RecordView { topic: &self.topic, partition, offset, record };
         let format = if record.value.is_some() { &self.format } else { &self.tombstone_format };
         let written = match self.is_terminal {

@@ -18,7 +18,8 @@ use crate::output::View;
     subcommand_negates_reqs = true,
     after_help = "\
 Topic permissions: read, write, manage (create, alter, trim, delete). Group permissions: read (join as a member), \
-manage (reset, delete). Cluster permissions: monitor, admin. Each permission includes those listed before it. The user \
+manage (reset, delete). Cluster permissions: monitor, admin. Each permission includes those listed before it. The topic \
+permission append allows writing without reading. The user \
 anonymous represents all unauthenticated clients.
 
 Specify topics as TOPIC, STREAM/TOPIC, STREAM/* or STREAM/PREFIX*; quote patterns that contain *. In a group name, \
@@ -33,6 +34,7 @@ Examples:
   quorate grant anna write 'shop/*'
   quorate grant anna write 'shop/*' --transaction 'billing-*'
   quorate grant anna write 'transaction:quorate-cli-*'
+  quorate grant shipper append 'logs/*'
   quorate grant bob admin
   quorate grant revoke anna write 'shop/*'"
 )]
@@ -59,7 +61,7 @@ struct PermissionArgs {
     /// The user; `grant check` also accepts a token
     #[arg(value_name = "USER")]
     who: LoginName,
-    /// read, write, manage, monitor or admin
+    /// read, append, write, manage, monitor or admin
     #[arg(value_name = "PERMISSION")]
     right: String,
     /// The topics that the permission applies to
@@ -134,14 +136,14 @@ impl PermissionArgs {
             }
             None => {}
         }
-        if !self.transaction.is_empty() && !matches!(self.right.as_str(), "write" | "manage") {
+        if !self.transaction.is_empty() && !matches!(self.right.as_str(), "append" | "write" | "manage") {
             return Err(Failure::Usage(format!("{} is not a valid transaction permission: use write", self.right)));
         }
         grants.extend(self.transaction.iter().cloned().map(Grant::transactions));
         let on_groups = match self.right.as_str() {
             "read" => GroupRight::Read,
             // An application that writes to topics uses its group to read other topics.
-            "write" if !grants.is_empty() => GroupRight::Read,
+            "append" | "write" if !grants.is_empty() => GroupRight::Read,
             "manage" => GroupRight::Manage,
             right if !self.group.is_empty() => {
                 return Err(Failure::Usage(format!("{right} is not a valid group permission: use read or manage")));

@@ -43,8 +43,9 @@ pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), Failu
             )?;
         }
         let context = context.renewed();
-        let partitions =
-            context.within("deleting the offsets", context.connect().await?.delete_offsets(&group, &topic)).await?;
+        let client = context.connect().await?;
+        context.within("checking the permissions", super::require_manage(&client, &group)).await?;
+        let partitions = context.within("deleting the offsets", client.delete_offsets(&group, &topic)).await?;
         return context.show(&OffsetsDeletedView {
             group: group.as_str().to_owned(),
             topic: topic.to_string(),
@@ -56,6 +57,7 @@ pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), Failu
         confirm::require_somebody(&not_done)?;
     }
     let client = context.connect().await?;
+    context.within("checking the permissions", super::require_manage(&client, &group)).await?;
     let info = context.within("fetching the group", client.group(&group)).await?;
     if !yes {
         let question =

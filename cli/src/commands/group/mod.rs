@@ -6,7 +6,7 @@ mod list;
 mod reset;
 
 use clap::{Args, Subcommand};
-use quorate::Name;
+use quorate::{Client, Grant, GroupRight, Name, NamePattern, PartitionId, TopicId};
 
 use crate::context::Context;
 use crate::error::Failure;
@@ -72,4 +72,17 @@ pub(crate) async fn run(context: &Context, command: GroupCommand) -> Result<(), 
         GroupCommand::Reset(args) => reset::run(context, args).await,
         GroupCommand::Delete(args) => delete::run(context, args).await,
     }
+}
+
+/// Has the cluster deny a user who may not manage the group. The lookups before a change would ask only for the permission to read it.
+async fn require_manage(client: &Client, group: &Name) -> Result<(), quorate::Error> {
+    let wanted = Grant::Groups(GroupRight::Manage, NamePattern::Exactly(group.clone()));
+    if client.own_rights().await.is_ok_and(|rights| !rights.hold(&wanted)) {
+        let mut denied = client.reset_group(group, &[(PartitionId { topic: TopicId(u64::MAX), index: 0 }, None)]).await;
+        if let Err(quorate::Error::Refused { action, .. }) = &mut denied {
+            *action = format!("change consumer group {group}");
+        }
+        return denied;
+    }
+    Ok(())
 }

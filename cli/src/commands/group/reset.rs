@@ -73,6 +73,9 @@ pub(crate) async fn run(context: &Context, args: ResetArgs) -> Result<(), Failur
         )));
     }
     let client = context.connect().await?;
+    if !dry_run {
+        context.within("checking the permissions", super::require_manage(&client, &group)).await?;
+    }
     let info = context.within("fetching the topic", client.topic(&topic)).await?;
     let partitions = crate::commands::consume::partitions(&info, &partition)?;
     let plan = async |position: From| {

@@ -9,7 +9,7 @@ use quorate_views::{RecordJsonError, parse_record};
 pub(super) const EXPANSION_MAX: usize = 16;
 
 /// Parses one line. A record without a timestamp gets `now_ms`.
-pub(super) fn record(line: &Bytes, now_ms: i64) -> Result<ProducerRecord, String> {
+pub(crate) fn record(line: &Bytes, now_ms: i64) -> Result<ProducerRecord, String> {
     parse_record(line, now_ms).map_err(|RecordJsonError { reason, column, is_syntax }| match column {
         None => reason,
         Some(column) if is_syntax => {

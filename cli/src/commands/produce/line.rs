@@ -93,7 +93,7 @@ fn split_key(mut line: Bytes, separator: Option<&[u8]>) -> (Option<Bytes>, Bytes
     }
 }
 
-pub(super) fn now_ms() -> i64 {
+pub(crate) fn now_ms() -> i64 {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX)
 }

@@ -3,7 +3,7 @@
 mod atomic;
 mod conditional;
 mod input;
-mod json;
+pub(super) mod json;
 mod line;
 mod meter;
 mod parser;
@@ -22,9 +22,11 @@ use quorate::{Client, Compression, Header, ProduceError, Producer, Record, Topic
 use serde::Serialize;
 
 use self::input::Input;
+pub(super) use self::line::now_ms;
 use self::line::{LineParser, Seen};
 use self::meter::Meter;
-use self::parser::{InputFormat, Parser};
+pub(super) use self::parser::InputFormat;
+use self::parser::Parser;
 use self::records::Records;
 use self::tracker::{Sender, Summary};
 use crate::args::{self, TopicArg};
@@ -94,6 +96,9 @@ pub(crate) struct ProduceArgs {
     /// Input format: one value or one JSON record per line [default: lines]
     #[arg(long, value_name = "lines|json", hide_possible_values = true)]
     format: Option<InputFormat>,
+    /// Like --format json, and accept JSON objects, arrays, numbers and booleans as values
+    #[arg(long, conflicts_with = "tombstone")]
+    json_values: bool,
     /// The key of all records
     #[arg(long, value_name = "KEY", conflicts_with_all = ["key_separator", "tombstone"])]
     key: Option<OsString>,
@@ -156,7 +161,7 @@ impl ProduceArgs {
                 headers,
                 seen: Seen::default(),
             }),
-            InputFormat::Json => Parser::Json { partition: self.partition, headers },
+            InputFormat::Json => Parser::Json { partition: self.partition, headers, has_json_values: self.json_values },
         }
     }
 }
@@ -195,7 +200,7 @@ struct ProducedView {
     version: Option<String>,
 }
 
-pub(crate) async fn run(context: &Context, args: ProduceArgs) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, mut args: ProduceArgs) -> Result<(), Failure> {
     if args.linger >= context.timeout() {
         return Err(Failure::Usage(format!(
             "--linger is {}, but must be below the delivery timeout, {}, raise --timeout or lower --linger",
@@ -203,6 +208,7 @@ pub(crate) async fn run(context: &Context, args: ProduceArgs) -> Result<(), Fail
             humantime::format_duration(context.timeout())
         )));
     }
+    args.format = InputFormat::select(args.format, args.json_values)?;
     if args.format == Some(InputFormat::Json) && args.key_separator.is_some() {
         let message = "--format json reads keys from the records and cannot be combined with --key-separator, omit one";
         return Err(Failure::Usage(message.to_owned()));

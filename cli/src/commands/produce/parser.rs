@@ -6,12 +6,25 @@ use quorate::{Header, PartitionIndex, ProducerRecord};
 
 use super::json;
 use super::line::{LineParser, now_ms};
+use crate::error::Failure;
 
 /// A value of `--format`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(super) enum InputFormat {
+pub(crate) enum InputFormat {
     Lines,
     Json,
+}
+
+impl InputFormat {
+    /// Returns the format that `--format` and `--json-values` select together.
+    pub(crate) fn select(format: Option<Self>, has_json_values: bool) -> Result<Option<Self>, Failure> {
+        match format {
+            Some(Self::Lines) if has_json_values => {
+                Err(Failure::Usage("--json-values cannot be combined with --format lines, omit one".to_owned()))
+            }
+            _ => Ok(format.or(has_json_values.then_some(Self::Json))),
+        }
+    }
 }
 
 /// A parser for one of the input formats.
@@ -23,6 +36,7 @@ pub(super) enum Parser {
         partition: Option<PartitionIndex>,
         /// Added after the headers of each record.
         headers: Vec<Header>,
+        has_json_values: bool,
     },
 }
 
@@ -40,7 +54,8 @@ impl Parser {
         match self {
             Self::Lines(parser) => Ok(Some(parser.record(line).into())),
             Self::Json { .. } if line.trim_ascii().is_empty() => Ok(None),
-            Self::Json { partition, headers } => {
+            Self::Json { partition, headers, has_json_values } => {
+                let line = if *has_json_values { quorate_views::quote_json_value(line) } else { line };
                 let mut parsed = json::record(&line, now_ms())?;
                 parsed.partition = partition.or(parsed.partition);
                 parsed.record.headers.extend_from_slice(headers);

@@ -76,7 +76,8 @@ pub(super) async fn wait(context: &Context, client: &Client, topic: &TopicInfo, 
                 return Err(Failure::message(format!(
                     "cannot index topic {name}, the key \"{}\" at offset {offset} of partition {partition} is not in the \
                      partition of the default partitioner; the index was removed and any other changes were kept, copy the \
-                     records to a new topic with --index-keys",
+                     records to a new topic with --index-keys in the order of their timestamps, with `quorate consume {name} --format json \
+                     | sort -s -t: -k5,5n | quorate produce NEW --format json`",
                     String::from_utf8_lossy(&key)
                 )));
             }

@@ -9,7 +9,7 @@ use quorate_views::TrimmedView;
 
 use crate::args::TopicArg;
 use crate::context::Context;
-use crate::error::{Failure, note};
+use crate::error::{Failure, note, warn};
 use crate::output::{View, count, time};
 use crate::{confirm, moment};
 
@@ -90,10 +90,15 @@ pub(crate) async fn run(context: &Context, args: TrimArgs) -> Result<(), Failure
             "{not_done}, {before} is beyond its end offset {end}, use an offset up to {end}"
         )));
     }
+    let info = context.within("fetching the topic", client.topic(&topic)).await?;
+    let has_gaps = context.within("fetching the topic", client.topic_options(&info)).await?.is_compacted();
+    if has_gaps && before > first {
+        warn(&format!(
+            "topic {topic} is compacted, so a trim also deletes the current values of keys that were last written before {before}"
+        ));
+    }
     if !yes && before > first {
         let records = count(before - first, "record");
-        let info = context.within("fetching the topic", client.topic(&topic)).await?;
-        let has_gaps = context.within("fetching the topic", client.topic_options(&info)).await?.is_compacted();
         let up_to = if has_gaps { "up to " } else { "" };
         let question =
             format!("Delete {up_to}{records} before offset {before} of partition {partition} of topic {topic}?");

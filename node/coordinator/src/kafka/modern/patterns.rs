@@ -71,7 +71,8 @@ pub fn check(pattern: &str) -> Result<(), KafkaRefusal> {
 /// Names of topics are ASCII, so letters and digits are those of ASCII.
 fn compile(pattern: &str) -> Result<Regex, String> {
     let pattern = re2::translate(pattern)?;
-    let size = Regex::config().nfa_size_limit(Some(COMPILED_BYTES_MAX));
+    // The cache of a lazy DFA would be far larger than the pattern.
+    let size = Regex::config().hybrid(false).nfa_size_limit(Some(COMPILED_BYTES_MAX));
     let syntax = syntax::Config::new().unicode(false).utf8(false);
     let compiled = Regex::builder().configure(size).syntax(syntax).build(&format!("^(?:{pattern})$"));
     compiled.map_err(|error: BuildError| {

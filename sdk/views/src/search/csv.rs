@@ -1,35 +1,16 @@
-//! Writes records as CSV (RFC 4180) that is safe to open in a spreadsheet.
+//! Cells of CSV (RFC 4180) that are safe to open in a spreadsheet.
 //!
 //! The output is for reading, not for restoring a topic: formulas, control characters and invalid UTF-8 are escaped.
 
-use std::io::{self, Write};
-
 use quorate_cluster_config::visible_bytes;
-use quorate_views::RecordView;
-
-use super::Piece;
-
-/// The first row. The columns have the names of the JSON fields.
-pub(super) const HEADER: &[u8] = b"topic,partition,offset,timestamp_ms,key,value,headers\r\n";
 
 /// The characters that start a formula. Some spreadsheets also accept their full-width forms.
 const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '\u{ff1d}', '\u{ff0b}', '\u{ff0d}', '\u{ff20}'];
 
-/// Writes one row.
-pub(super) fn write(view: &RecordView<'_>, out: &mut impl Write) -> io::Result<()> {
-    let RecordView { topic, partition, offset, record } = view;
-    let mut headers = Vec::new();
-    Piece::Headers.write(view, &mut headers)?;
-    let topic = cell(Some(topic.as_bytes()));
-    let (key, value) = (cell(record.key.as_deref()), cell(record.value.as_deref()));
-    let headers = cell((!headers.is_empty()).then_some(&headers[..]));
-    write!(out, "{topic},{partition},{offset},{},{key},{value},{headers}\r\n", record.timestamp_ms)
-}
-
 /// Returns a quoted cell, or an empty one for null. A `'` makes a spreadsheet treat a formula as text.
 ///
 /// Spreadsheets in some locales split at `;` or tabs and ignore the quotes, so a formula is also escaped after those and after a line break.
-fn cell(bytes: Option<&[u8]>) -> String {
+pub(super) fn cell(bytes: Option<&[u8]>) -> String {
     let Some(bytes) = bytes else { return String::new() };
     let bytes = visible_bytes(bytes, "\t\n");
     let text = String::from_utf8_lossy(&bytes);

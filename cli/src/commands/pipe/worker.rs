@@ -1,0 +1,213 @@
+//! The loop of a pipe: process batches, then write their results and offsets in one transaction.
+//!
+//! No transaction is open while a command runs, so its timeout can be short. After an abort, the member returns to the committed offsets.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::time::{Duration, Instant};
+
+use quorate::{
+    Client, GroupConsumer, PartitionId, Position, TopicId, TransactionError, TransactionalId, TransactionalProducer,
+};
+
+use super::PipedView;
+use super::transform::{ISOLATION_TIME_MAX, Output, Transform};
+use crate::commands::consume::{commits, range::Range};
+use crate::commands::group::last_argument;
+use crate::error::{Failure, warn};
+use crate::interrupt::interrupted;
+use crate::output::count;
+
+/// The wait for the first batch of a transaction, and for each further one.
+const FIRST_WAIT: Duration = Duration::from_millis(250);
+const NEXT_WAIT: Duration = Duration::from_millis(5);
+/// The time and the size of the results after which a transaction takes no further batch.
+const ROUND_TIME: Duration = Duration::from_millis(250);
+const ROUND_BYTES: usize = 16 << 20;
+/// The number of consecutive transient failures that end the pipe. Most last for a timeout.
+const FAILURES_MAX: u32 = 10;
+/// The time after which an idle pipe forgets them.
+const QUIET_TIME: Duration = Duration::from_secs(60);
+
+pub(super) struct Worker<'a> {
+    client: &'a Client,
+    transform: Transform<'a>,
+    producer: TransactionalProducer,
+    member: GroupConsumer,
+    /// The offsets that the group must reach without `--follow`.
+    ends: BTreeMap<PartitionId, u64>,
+    /// The number of offsets before them, and the time at which it last changed.
+    left: (u64, Instant),
+    /// The size limit of the next transaction. It shrinks if they time out, as under a quota.
+    round_bytes: usize,
+    totals: PipedView,
+}
+
+impl<'a> Worker<'a> {
+    pub(super) async fn start(
+        client: &'a Client,
+        transform: Transform<'a>,
+        topic: TopicId,
+        ranges: &[Range],
+    ) -> Result<Self, Failure> {
+        let args = transform.args;
+        let generated = || format!("{}{:016x}", TransactionalId::CLI_PREFIX, rand::random::<u64>());
+        let id = args.transactional_id.as_ref().map_or_else(generated, |id| id.as_str().to_owned());
+        let producer = client.transactional(&id).timeout(args.transaction_timeout).build().await?;
+        let member = client.group_consumer(&args.group, [args.source.clone()]).client_name("quorate-pipe");
+        let member = member.rebalance_timeout(2 * ISOLATION_TIME_MAX).transactional(&producer).build().await?;
+        let unread = ranges.iter().filter(|range| range.start < range.end);
+        let ends = unread.map(|range| (PartitionId { topic, index: range.partition }, range.end)).collect();
+        Ok(Self {
+            client,
+            transform,
+            producer,
+            member,
+            ends,
+            left: (0, Instant::now()),
+            round_bytes: ROUND_BYTES,
+            totals: PipedView::default(),
+        })
+    }
+
+    /// Returns the committed work, also after a failure.
+    pub(super) async fn run(mut self, timeout: Duration) -> (PipedView, Result<(), Failure>) {
+        let result = self.work(timeout).await;
+        // If this fails, the coordinator notices the closed connection.
+        drop(self.member.close().await);
+        (self.totals, result)
+    }
+
+    async fn work(&mut self, timeout: Duration) -> Result<(), Failure> {
+        let (follows, mut interrupted, mut failures) = (self.transform.args.follow, pin!(interrupted()), 0);
+        let mut failed_at = Instant::now();
+        loop {
+            let mut outputs = Vec::new();
+            let processed = tokio::select! {
+                biased;
+                interrupted = &mut interrupted => {
+                    return if follows { interrupted } else { Err(Failure::message("interrupted; run the pipe again to continue")) };
+                }
+                processed = self.process(&mut outputs) => processed,
+            };
+            let has_records = !outputs.is_empty();
+            let is_done = match self.commit(outputs).await.and(processed) {
+                Ok(()) if !follows => self.is_done(timeout).await,
+                round => round.map(|()| false),
+            };
+            match is_done {
+                Ok(true) => return Ok(()),
+                Ok(false) if has_records || failed_at.elapsed() > QUIET_TIME => failures = 0,
+                Ok(false) => {}
+                Err(failure) if failure.is_retryable() && failures < FAILURES_MAX => {
+                    warn(&format!("{failure}; retrying"));
+                    (failures, failed_at) = (failures + 1, Instant::now());
+                    tokio::time::sleep(FIRST_WAIT * failures).await;
+                }
+                Err(failure) => return Err(failure),
+            }
+        }
+    }
+
+    /// Processes batches. Even after an error, the member's positions cover exactly those in `outputs`.
+    async fn process(&mut self, outputs: &mut Vec<Output>) -> Result<(), Failure> {
+        let (args, began, mut bytes) = (self.transform.args, Instant::now(), 0);
+        while bytes <= self.round_bytes && began.elapsed() < ROUND_TIME {
+            let polled = self
+                .member
+                .poll_at_most(if outputs.is_empty() { FIRST_WAIT } else { NEXT_WAIT }, args.batch_records)
+                .await;
+            let batch = polled.map_err(|error| commits::explain(error, &self.member, &args.group, &args.source))?;
+            let Some((first, last)) = batch.first().zip(batch.last()) else { break };
+            let (id, first, last) = (first.id(), first.offset, last.offset);
+            match self.transform.apply(id.index, batch).await {
+                Ok(output) => bytes += outputs.push_mut(output).bytes,
+                Err(why) => {
+                    if self.member.seek(id, Position::Offset(first)).await.is_err() {
+                        // An aborted transaction keeps the next one from committing these positions.
+                        drop(self.producer.begin());
+                    }
+                    let (partition, topic) = (id.index, &args.source);
+                    return Err(Failure::message(format!(
+                        "offsets {first} to {last} of partition {partition} of topic {topic} were not committed: {why}"
+                    )));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn commit(&mut self, mut outputs: Vec<Output>) -> Result<(), Failure> {
+        let mut outcome = self.write(&mut outputs).await;
+        for _ in 0..FAILURES_MAX {
+            let Err(TransactionError::Unknown(commit)) = outcome else { break };
+            outcome = commit.retry().await;
+        }
+        let written = outcome.map_err(|error| {
+            self.round_bytes /= 4;
+            let is_late = error.is_retryable() && error.code() == Some(quorate::ErrorCode::ProducerFenced);
+            let advice = if is_late { "; if it keeps timing out, raise --transaction-timeout" } else { "" };
+            Failure::Transaction { source: Box::new(error), advice: advice.to_owned() }
+        })?;
+        for output in outputs {
+            self.round_bytes = ROUND_BYTES.min(self.round_bytes + output.bytes / 16);
+            self.totals.records_read += output.records_read;
+            self.totals.not_json += output.not_json;
+        }
+        for written in written {
+            if written.topic == self.transform.target.name {
+                self.totals.records_written += written.record_count;
+            } else {
+                self.totals.dead_letters += written.record_count;
+                warn(&format!(
+                    "{} could not be processed, see `quorate consume {} --format json`",
+                    count(written.record_count, "record"),
+                    written.topic
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    async fn write(&mut self, outputs: &mut [Output]) -> Result<Vec<quorate::Written>, TransactionError> {
+        let (mut transaction, Transform { target, dead_letters: rejected, .. }) =
+            (self.producer.begin(), &self.transform);
+        for Output { partition, results, dead_letters, .. } in outputs {
+            for (topic, records) in [(target, results)].into_iter().chain(rejected.as_ref().zip(Some(dead_letters))) {
+                for record in std::mem::take(records) {
+                    match record.key {
+                        Some(_) => transaction.send(&topic.name, record).await?,
+                        None => transaction.send_to(&topic.name, *partition % topic.partitions, record).await?,
+                    }
+                }
+            }
+        }
+        transaction.commit_positions(&mut self.member).await?;
+        transaction.commit().await
+    }
+
+    /// Returns true if the group has committed all records that existed at startup.
+    async fn is_done(&mut self, timeout: Duration) -> Result<bool, Failure> {
+        let (args, mut left) = (self.transform.args, 0);
+        let committed: BTreeMap<_, _> = self.client.group(&args.group).await?.committed.into_iter().collect();
+        for (id, end) in &self.ends {
+            left += end.saturating_sub(committed.get(id).map_or(0, |committed| committed.offset));
+        }
+        // Another member may have to halve a batch on which its command hangs.
+        let runs = if args.dead_letter.is_some() { args.batch_records.ilog2() + 2 } else { 1 };
+        if left != self.left.0 {
+            self.left = (left, Instant::now());
+        } else if left > 0 && self.left.1.elapsed() > timeout + args.transaction_timeout + runs * args.command_timeout {
+            let group = last_argument(&args.group);
+            return Err(Failure::message(format!(
+                "the group makes no progress, check `quorate group describe {group}` or add --follow to wait"
+            )));
+        }
+        for id in self.member.assignment() {
+            if committed.get(&id).map(|committed| &committed.offset) >= self.ends.get(&id) {
+                self.member.pause(id)?;
+            }
+        }
+        Ok(left == 0)
+    }
+}

@@ -1,0 +1,101 @@
+//! Tests `quorate pipe` with real nodes.
+
+use std::time::{Duration, Instant};
+
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+
+use crate::compaction::{failure, json, run, text};
+use crate::support::Local;
+
+fn start(nodes: &str, input: &str) -> Local {
+    let local = Local::start_real(nodes);
+    for topic in ["in", "out", "dead"] {
+        text(&local, &format!("topic create {topic} --replication-factor {nodes} --partitions {nodes}"));
+    }
+    run(&local, "produce in --key-separator : --header from=test", input);
+    local
+}
+
+#[test]
+fn a_batch_whose_command_fails_commits_nothing() {
+    let local = start("1", "k:a\nk:b\nk:bad\nk:c");
+    for (command, why) in [
+        ("-- sed /bad/q3", "exited with code 3"),
+        ("--command-timeout 100ms -- sleep 600", "did not finish"),
+        ("-- yes", "more than 64 MiB"),
+        ("-- seq 1000001", "more than 1000000 lines"),
+        ("-- head -c 2000000 /dev/zero", "a result exceeds"),
+        ("--format json -- echo text", "line 1 of the output"),
+        ("--dead-letter dead -- /nonexistent", "cannot run"),
+    ] {
+        let error = failure(&local, 1, &format!("pipe in out --group app {command}"));
+        assert!(error.contains("offsets 0 to 3 of partition 0") && error.contains(why), "{error}");
+    }
+    assert_eq!(text(&local, "consume out"), "");
+    assert!(failure(&local, 1, "pipe in out --group app --batch-records 2 -- sed /bad/q3").contains("offsets 2 to 3"));
+    assert_eq!(text(&local, "consume out"), "a\nb\n");
+    text(&local, "pipe in out --group app --dead-letter dead -- sed /bad/q3");
+    assert_eq!(text(&local, "consume out"), "a\nb\nc\n");
+    assert_eq!(
+        text(&local, "consume dead --format %k:%v:%h"),
+        "k:bad:from=test,quorate-source=in/0@2,quorate-error=sed exited with code 3"
+    );
+    assert_eq!(json(&local, "pipe in out --group app")["records_read"], 0);
+}
+
+#[test]
+fn whole_records_are_copied_filtered_and_transformed() {
+    let local = start("1", "a:{\"n\":1}\nb:{\"n\":2}\nc:text");
+    let copied = json(&local, "pipe in out --group first --where value.n>1");
+    assert_eq!(["records_read", "records_written", "not_json"].map(|name| copied[name].as_u64().unwrap()), [3, 1, 1]);
+    // This source ends with the marker of a transaction.
+    text(&local, "pipe out dead --group second --json-values -- sed s/\"n\":2/\"m\":3/");
+    let expected = text(&local, "consume in --from 1 --count 1 --format %d,%k,%h,");
+    assert_eq!(text(&local, "consume dead --format %d,%k,%h,%v"), expected + "{\"m\":3}");
+    assert!(failure(&local, 2, "pipe in in --group third").contains("must differ"));
+}
+
+/// `QUORATE_PIPE_KILLS` selects a longer run, and is its seed.
+#[test]
+fn each_result_is_written_once_while_pipes_commands_and_nodes_are_killed() {
+    let kills: u64 = std::env::var("QUORATE_PIPE_KILLS").map_or(3, |kills| kills.parse().unwrap());
+    let (local, mut random, mut sent) = (start("3", "0:0"), StdRng::seed_from_u64(kills), 1);
+    let (script, order) = (local.dir().join("command"), local.dir().join("die"));
+    std::fs::write(&script, format!("cat; if rm '{}' 2>/dev/null; then kill -9 $$; fi", order.display())).unwrap();
+    let pipe = |follow| {
+        format!(
+            "pipe in out --group app{follow} --batch-records 20 --dead-letter dead --format json -- sh {}",
+            script.display()
+        )
+    };
+    let mut pipes = [(); 2].map(|()| local.spawn(&pipe(" --follow")));
+    let written = || text(&local, "consume out --uncommitted --timeout 60s").len();
+    for kill in 0..kills {
+        let (before, deadline) = (written(), Instant::now() + Duration::from_secs(120));
+        std::fs::write(&order, "").unwrap();
+        let records: String = (sent..sent + 2_000).map(|number| format!("{}:{number}\n", number % 7)).collect();
+        run(&local, "produce in --key-separator : --timeout 60s", &records);
+        sent += 2_000;
+        while written() == before {
+            assert!(Instant::now() < deadline, "the pipes have stopped");
+        }
+        if kill % 3 == 1 {
+            let node = random.random_range(1..=3);
+            for action in ["kill", "restart"] {
+                text(&local, &format!("local {action} {node} --dir"));
+            }
+        }
+        let victim = &mut pipes[random.random_range(0..2)];
+        assert!(victim.try_wait().unwrap().is_none(), "{:?}", std::io::read_to_string(victim.stderr.take().unwrap()));
+        victim.kill().and_then(|()| victim.wait()).unwrap();
+        *victim = local.spawn(&pipe(" --follow"));
+    }
+    pipes.iter_mut().for_each(|victim| _ = victim.kill().and_then(|()| victim.wait()).unwrap());
+    text(&local, &pipe(""));
+    // A killed pipe may have left a transaction that holds the last results back.
+    text(&local, "table out --timeout 60s");
+    let mut results: Vec<u64> = text(&local, "consume out").lines().map(|line| line.parse().unwrap()).collect();
+    let mut expected: Vec<u64> = (0..sent).collect();
+    [&mut results, &mut expected].into_iter().for_each(|numbers| numbers.sort_by_key(|number| number % 7));
+    assert!(results == expected, "{} results of {sent} records", results.len());
+}

@@ -1,0 +1,73 @@
+//! The names of the parts of a record, such as `key`, `header.host` and `value.user.name`.
+
+use quorate::Record;
+
+/// A part of a record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Field {
+    Topic,
+    Partition,
+    Offset,
+    Timestamp,
+    Key,
+    Value,
+    Headers,
+    Header(String),
+    /// The member names and array indexes that lead to a part of a JSON value.
+    Member(Vec<String>),
+}
+
+/// The characters that follow a field in a list or a condition.
+const ENDS: [char; 5] = [',', '=', '!', '<', '>'];
+
+impl Field {
+    /// Parses the field at the start of the text, and also returns the rest.
+    pub(super) fn parse(text: &str) -> Result<(Self, &str), String> {
+        let (mut names, mut rest) = (Vec::new(), text);
+        loop {
+            let (name, after) = match rest.trim_start().strip_prefix('"') {
+                Some(quoted) => quoted.split_once('"').ok_or("a quote is not closed")?,
+                None => match rest
+                    .split_at(rest.find(|found| ".[]".contains(found) || ENDS.contains(&found)).unwrap_or(rest.len()))
+                {
+                    (name, _) if name.trim().is_empty() => {
+                        return Err("a name is missing; use a field such as value.user.name".to_owned());
+                    }
+                    (name, after) => (name.trim(), after),
+                },
+            };
+            names.push(name.to_owned());
+            rest = after.strip_prefix(']').unwrap_or(after).trim_start();
+            let Some(next) = rest.strip_prefix(['.', '[']) else { break };
+            rest = next;
+        }
+        let field = match (names.remove(0).as_str(), names.is_empty()) {
+            ("topic", true) => Self::Topic,
+            ("partition", true) => Self::Partition,
+            ("offset", true) => Self::Offset,
+            ("timestamp" | "timestamp_ms", true) => Self::Timestamp,
+            ("key", true) => Self::Key,
+            ("value", true) => Self::Value,
+            ("headers", true) => Self::Headers,
+            ("header" | "headers", false) => Self::Header(names.join(".")),
+            ("value", false) => Self::Member(names),
+            _ => {
+                let name = text[..text.len() - rest.len()].trim();
+                return Err(format!(
+                    "there is no field {name}; use key, header.NAME, timestamp_ms, value, or value.{name} for a part of a JSON value"
+                ));
+            }
+        };
+        Ok((field, rest))
+    }
+
+    /// Returns the key, the value, or the last header of a name.
+    pub(super) fn bytes<'a>(&self, record: &'a Record) -> Option<&'a [u8]> {
+        match self {
+            Self::Key => record.key.as_deref(),
+            Self::Value => record.value.as_deref(),
+            Self::Header(name) => record.headers.iter().rfind(|header| header.key == *name)?.value.as_deref(),
+            _ => None,
+        }
+    }
+}
