@@ -39,7 +39,17 @@ const ALLOWED_HEADERS: [&str; 7] = [
     "if-none-match",
     "idempotency-key",
 ];
-const EXPOSED_HEADERS: [&str; 5] = ["etag", "link", "quorate-next", "quorate-searched-partition", "retry-after"];
+const EXPOSED_HEADERS: [&str; 9] = [
+    "etag",
+    "link",
+    "quorate-complete",
+    "quorate-held-back",
+    "quorate-misplaced-keys",
+    "quorate-next",
+    "quorate-not-json",
+    "quorate-searched-partition",
+    "retry-after",
+];
 const ALLOWED_METHODS: [Method; 5] = [Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE];
 
 /// The host names and origins that browsers may use.

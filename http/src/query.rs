@@ -33,7 +33,7 @@ impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for InPath<
 pub(crate) struct Query(Vec<(&'static str, Vec<u8>)>);
 
 impl Query {
-    /// Parses the query string. Parameters that are not in `known` are rejected.
+    /// Parses the query string. Parameters that are not in `known` are rejected. Only `where` may be repeated.
     pub(crate) fn read(uri: &Uri, known: &[&'static str]) -> Result<Self, Problem> {
         let mut given = Vec::new();
         for parameter in uri.query().unwrap_or_default().split('&').filter(|parameter| !parameter.is_empty()) {
@@ -42,7 +42,7 @@ impl Query {
             let Some(name) = known.iter().find(|known| **known == name) else {
                 return Err(Problem::malformed(unknown_name("parameter", &name, known)));
             };
-            if given.iter().any(|(other, _)| other == name) {
+            if *name != "where" && given.iter().any(|(other, _)| other == name) {
                 return Err(Problem::malformed(format!("the parameter {name} is given twice: remove one")));
             }
             given.push((*name, decoded(value)));
@@ -71,6 +71,14 @@ impl Query {
     pub(crate) fn text(&self, name: &str) -> Result<Option<&str>, Problem> {
         let text = self.bytes(name).map(str::from_utf8).transpose();
         text.map_err(|_| Problem::malformed(format!("the parameter {name} is not valid UTF-8")))
+    }
+
+    /// The texts of a repeated parameter.
+    pub(crate) fn texts(&self, name: &str) -> Result<Vec<&str>, Problem> {
+        let texts = self.0.iter().filter(|(given, _)| *given == name).map(|(_, value)| str::from_utf8(value));
+        texts
+            .collect::<Result<_, _>>()
+            .map_err(|_| Problem::malformed(format!("the parameter {name} is not valid UTF-8")))
     }
 
     /// Parses a parameter. `wanted` describes the valid values, such as "a number between 1 and 10".

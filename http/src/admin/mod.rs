@@ -4,10 +4,12 @@
 //! * `start.rs`: the getting-started text at `/`. `session.rs`: browser sessions.
 //! * `topics.rs`, `settings.rs`: topics and their settings. `partitions.rs`: trimming and recovery.
 //! * `compaction.rs`: the state of compaction, and requested passes.
+//! * `archive.rs`: the backup, and the sizes of tiered topics. `transactions.rs`: open transactions.
 //! * `groups.rs`, `offsets.rs`, `lag.rs`: consumer groups, their offsets and their lag.
 //! * `nodes.rs`, `cluster.rs`: nodes and the cluster.
 //! * `path_params.rs`: path parameters. `fields.rs`: request bodies. `page.rs`: pagination.
 
+mod archive;
 mod cluster;
 mod compaction;
 mod fields;
@@ -23,6 +25,7 @@ mod session;
 mod settings;
 mod start;
 mod topics;
+mod transactions;
 
 use axum::{
     http::header::{CACHE_CONTROL, CONTENT_TYPE},
@@ -45,6 +48,11 @@ pub(crate) fn routes() -> OpenApiRouter<Shared> {
         .routes(routes!(partitions::recover))
         .routes(routes!(compaction::compaction))
         .routes(routes!(compaction::compact))
+        .routes(routes!(archive::status))
+        .routes(routes!(archive::points))
+        .routes(routes!(archive::storage))
+        .routes(routes!(transactions::list))
+        .routes(routes!(transactions::of_topic))
         .routes(routes!(groups::list))
         .routes(routes!(groups::get, groups::delete))
         .routes(routes!(offsets::put, offsets::delete))

@@ -46,12 +46,15 @@ pub(super) static FORM: LazyLock<Asset> = LazyLock::new(|| Asset::new("form.js",
 pub(super) static FOLLOW: LazyLock<Asset> =
     LazyLock::new(|| Asset::new("follow.js", JAVASCRIPT, include_str!("follow.js")));
 
+/// The CSV download of a search.
+pub(super) static EXPORT: LazyLock<Asset> =
+    LazyLock::new(|| Asset::new("export.js", JAVASCRIPT, include_str!("export.js")));
 /// The favicon.
 pub(super) static ICON: LazyLock<Asset> =
     LazyLock::new(|| Asset::new("icon.svg", "image/svg+xml", include_str!("icon.svg")));
 
 pub(super) fn routes() -> Router<Shared> {
-    [&*STYLE, &*LIVE, &*FORM, &*FOLLOW, &*ICON].into_iter().fold(Router::new(), |routes, asset| {
+    [&*STYLE, &*LIVE, &*FORM, &*FOLLOW, &*EXPORT, &*ICON].into_iter().fold(Router::new(), |routes, asset| {
         let headers = [(CONTENT_TYPE, asset.kind), (CACHE_CONTROL, "public, max-age=31536000, immutable")];
         routes.route(&asset.path, get(move || async move { (headers, asset.content) }))
     })

@@ -19,16 +19,20 @@ pub(super) enum Section {
     Overview,
     Topics,
     Groups,
+    Transactions,
     Nodes,
+    Backup,
     Moves,
     Damage,
 }
 
-const SECTIONS: [(Section, &str, &str); 6] = [
+const SECTIONS: [(Section, &str, &str); 8] = [
     (Section::Overview, "Overview", "/console"),
     (Section::Topics, "Topics", "/console/topics"),
     (Section::Groups, "Groups", "/console/groups"),
+    (Section::Transactions, "Transactions", "/console/transactions"),
     (Section::Nodes, "Nodes", "/console/nodes"),
+    (Section::Backup, "Backup", "/console/backup"),
     (Section::Moves, "Reassignments", "/console/moves"),
     (Section::Damage, "Repairs", "/console/damage"),
 ];

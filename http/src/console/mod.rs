@@ -32,6 +32,7 @@ mod records;
 mod snapshot;
 mod text;
 mod topics;
+mod transactions;
 mod watch;
 
 use axum::Router;
@@ -49,6 +50,8 @@ pub(crate) fn routes() -> Router<Shared> {
         .merge(topics::routes())
         .merge(records::routes())
         .merge(groups::routes())
+        .merge(transactions::routes())
+        .merge(archive::routes())
         .merge(nodes::routes())
         .merge(moves::routes())
         .merge(damage::routes())

@@ -39,6 +39,11 @@ impl Rights {
         self.hold(&Grant::Topics(right, TopicPattern::from(topic)))
     }
 
+    /// Returns true if the user may write records to a topic.
+    pub(super) fn may_append(&self, topic: &TopicName) -> bool {
+        self.hold(&Grant::append(topic.into())) && !topic.is_system()
+    }
+
     /// Returns true if the user has this permission on a consumer group.
     pub(super) fn on_group(&self, right: GroupRight, group: &Name) -> bool {
         self.hold(&Grant::Groups(right, NamePattern::Exactly(group.clone())))

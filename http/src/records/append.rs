@@ -68,6 +68,7 @@ pub(super) struct Answer {
         ("key" = Option<String>, Query, description = "The key of the records, for bodies that are not NDJSON"),
         ("split" = Option<String>, Query, description = "`lines`: each line of the body is the value of a record, even in NDJSON"),
         ("tombstone" = Option<bool>, Query, description = "Append a record with a null value, which deletes `key` from a compacted topic. The body must be empty"),
+        ("json_values" = Option<bool>, Query, description = "Accept JSON objects, arrays, numbers and booleans as the values of NDJSON records"),
         ("If-Match" = Option<String>, Header, description = "Append only if the end offset of the partition is in this list, for example `\"42\"`"),
         ("If-None-Match" = Option<String>, Header, description = "Append only if the end offset of the partition is not in this list"),
         ("Idempotency-Key" = Option<String>, Header, description = "Any string. Repeating a request with the same key appends its records only once"),
@@ -114,7 +115,7 @@ pub(super) async fn handle(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    let known = ["partition", "key", "split", "tombstone"];
+    let known = ["partition", "key", "split", "tombstone", "json_values"];
     let query = Query::read(&uri, if target.is_some() { &known[2..] } else { &known })?;
     let partition = query.parsed("partition", "a partition number, starting at 0")?;
     let options = AppendOptions {
@@ -124,6 +125,12 @@ pub(super) async fn handle(
     };
     reject_multipart_form(&headers)?;
     let form = Form::of(&headers, &query)?;
+    let has_json_values = query.flag("json_values")?;
+    if has_json_values && form != Form::Json {
+        return Err(Problem::malformed(
+            "json_values applies to records in NDJSON: send Content-Type: application/x-ndjson without ?split, or omit it",
+        ));
+    }
     let key = query.bytes("key").map(Bytes::copy_from_slice).or_else(|| Some(target.as_ref()?.key.clone()));
     let is_tombstone = query.flag("tombstone")?;
     if is_tombstone && (key.is_none() || form != Form::One) {
@@ -171,7 +178,7 @@ pub(super) async fn handle(
     }
     received.reserve(&shared.bytes, bytes.len(), count * RECORD_OVERHEAD + keys_bytes).await?;
     let records = match form {
-        Form::Json => decode::records(&bytes, now_ms())?,
+        Form::Json => decode::records(&bytes, now_ms(), has_json_values)?,
         Form::One | Form::Lines => lines(&bytes, key.as_ref(), now_ms()),
     };
     if records.is_empty() {

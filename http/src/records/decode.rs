@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quorate::{PartitionIndex, ProducerRecord, Record};
-use quorate_views::{RecordJsonError, parse_record};
+use quorate_views::{RecordJsonError, parse_record, quote_json_value};
 
 use crate::problem::Problem;
 
@@ -14,9 +14,9 @@ pub(super) struct Parsed {
 }
 
 /// Reads all records of a body. Those without a time get `now_ms`.
-pub(super) fn records(body: &Bytes, now_ms: i64) -> Result<Vec<Parsed>, Problem> {
+pub(super) fn records(body: &Bytes, now_ms: i64, has_json_values: bool) -> Result<Vec<Parsed>, Problem> {
     let hint = "; if the lines are not records but your own JSON, add ?split=lines to store each as a value";
-    let records = lines(body).map(|(number, line)| {
+    let records = lines(body, has_json_values).map(|(number, line)| {
         let parsed = parse_record(&line, now_ms).map_err(|error| malformed(number, error, hint))?;
         let ProducerRecord { record, partition } = parsed;
         Ok(Parsed { record, partition })
@@ -25,9 +25,10 @@ pub(super) fn records(body: &Bytes, now_ms: i64) -> Result<Vec<Parsed>, Problem>
 }
 
 /// Returns the lines that are not blank, with their numbers.
-pub(super) fn lines(body: &Bytes) -> impl Iterator<Item = (usize, Bytes)> {
+pub(super) fn lines(body: &Bytes, has_json_values: bool) -> impl Iterator<Item = (usize, Bytes)> {
     let lines = (1..).zip(body.split(|byte| *byte == b'\n')).filter(|(_, line)| !line.trim_ascii().is_empty());
-    lines.map(|(number, line)| (number, body.slice_ref(line)))
+    let convert = if has_json_values { quote_json_value } else { std::convert::identity };
+    lines.map(move |(number, line)| (number, convert(body.slice_ref(line))))
 }
 
 /// Returns the error for a line. `hint` is added if the line is valid JSON.
@@ -55,7 +56,7 @@ mod tests {
     const NOW: i64 = 1_700_000_000_000;
 
     fn read(body: &str) -> Result<Vec<Parsed>, String> {
-        records(&Bytes::copy_from_slice(body.as_bytes()), NOW).map_err(|problem| problem.detail)
+        records(&Bytes::copy_from_slice(body.as_bytes()), NOW, false).map_err(|problem| problem.detail)
     }
 
     #[test]
@@ -65,7 +66,7 @@ mod tests {
         let bytes = Record::new(&b"\xff\0"[..], -1).with_key(&b"\xfe"[..]).with_header("\n", &b"\xfd"[..]);
         let written = [full, bytes, Record::default()];
         let lines = Lines::of(3, &[9, 10, 11], &written);
-        let read = records(&lines.pieces().next().unwrap(), NOW).unwrap();
+        let read = records(&lines.pieces().next().unwrap(), NOW, false).unwrap();
         assert!(read.iter().all(|read| read.partition == Some(3)));
         assert!(read.into_iter().map(|read| read.record).eq(written));
     }

@@ -28,6 +28,8 @@ const CODEC: (usize, u8) = (22, 0b111);
 pub(crate) trait Sink: Send + 'static {
     /// Records of at least this size get their own buffer. Only those may be kept.
     const KEPT_RECORD_BYTES_MIN: usize = usize::MAX;
+    /// True if a record may take so long that even small batches must be decoded on another thread.
+    const IS_SLOW: bool = false;
 
     /// Takes the next record, unless `memory` denies what the sink would keep of it.
     fn add(&mut self, offset: u64, record: Record, memory: &mut Memory) -> Added;
@@ -111,7 +113,8 @@ pub(super) async fn decode<S: Sink>(
     mut sink: S,
 ) -> Result<Decoded<S>, Problem> {
     let is_plain = |batch: Bytes| batch.get(CODEC.0).is_some_and(|attributes| attributes & CODEC.1 == 0);
-    let is_light = batches.len() <= INLINE_BYTES_MAX && split_batches(batches.clone()).flatten().all(is_plain);
+    let is_light =
+        !S::IS_SLOW && batches.len() <= INLINE_BYTES_MAX && split_batches(batches.clone()).flatten().all(is_plain);
     let mut memory = Memory { claim, fetched: batches.len(), decoding: 0, record: 0, kept: 0, denied: None };
     // Do not wait for a thread with batches that the claim does not cover.
     let is_covered = memory.reserve(0, 0);

@@ -16,7 +16,7 @@ use super::{
     keys,
     page::{self, Page},
     position::{self, Position},
-    read, socket,
+    read, search, socket,
     stream::{Form, answer, whole},
     subscriber::{Step, Subscriber},
     tags::Tags,
@@ -38,19 +38,17 @@ const JOINED_BYTES_MAX: usize = 64 << 10;
 
 /// The options of a read request.
 #[derive(Debug)]
-struct ReadOptions {
-    partition: Option<PartitionIndex>,
-    from: Position,
-    limit: Option<usize>,
+pub(super) struct ReadOptions {
+    pub(super) partition: Option<PartitionIndex>,
+    pub(super) from: Position,
+    pub(super) limit: Option<usize>,
     wait: Duration,
     follow: bool,
-    isolation: Isolation,
+    pub(super) isolation: Isolation,
 }
 
 impl ReadOptions {
-    fn read(uri: &Uri, headers: &HeaderMap, is_of_key: bool) -> Result<Self, Problem> {
-        let known = ["partition", "from", "by", "limit", "wait", "follow", "uncommitted"];
-        let query = Query::read(uri, if is_of_key { &known[1..6] } else { &known })?;
+    pub(super) fn read(query: &Query, headers: &HeaderMap, is_of_key: bool) -> Result<Self, Problem> {
         // A reconnecting browser sends its position in this header. Its URL still has the original position.
         let last_event = headers.get("last-event-id").and_then(|id| id.to_str().ok()).filter(|id| !id.is_empty());
         let from = match last_event {
@@ -60,7 +58,8 @@ impl ReadOptions {
                 .map_err(|()| Problem::malformed("Last-Event-ID is not a valid cursor: omit it to start over"))?,
             None => query.text("from")?.map_or(Ok(Position::First), str::parse).map_err(Problem::malformed)?,
         };
-        let from = match from.by(query.text("by")?)? {
+        let is_for_until = query.bytes("until").is_some() && !matches!(from, Position::AtTime(..));
+        let from = match from.by(query.text("by")?.filter(|_| !is_for_until))? {
             Position::First if is_of_key => Position::Offset(0),
             Position::Newest(_) if is_of_key => {
                 return Err(Problem::malformed(
@@ -91,6 +90,9 @@ impl ReadOptions {
 /// contains the URL of the next page. With `?follow`, the response streams new records indefinitely. Records are sent
 /// as server-sent events with `Accept: text/event-stream`, and as messages over a WebSocket. Offsets that compaction has
 /// removed are skipped. Records of transactions are returned once they are committed.
+///
+/// With `grep`, `where`, `until`, `fields`, `format` or `json_values`, the request is a search. It scans for about a second, so a page
+/// may be empty. Follow `Link` until `Quorate-Complete` is `true`. `Quorate-Not-Json` counts the values that `where` could not parse.
 #[utoipa::path(
     get,
     path = "/v1/topics/{topic}/records",
@@ -104,6 +106,7 @@ impl ReadOptions {
         ("wait" = Option<String>, Query, description = "The maximum time to wait for the first record, such as `30s`"),
         ("follow" = Option<bool>, Query, description = "Stream new records as they arrive"),
         ("uncommitted" = Option<bool>, Query, description = "Also return the records of open and aborted transactions"),
+        search::Parameters,
         ("Last-Event-ID" = Option<String>, Header, description = "The ID of the last event received. Takes precedence over `from`"),
     ),
     responses(
@@ -135,10 +138,21 @@ pub(super) async fn respond(
     request: Request,
 ) -> Result<Response, Problem> {
     let (mut parts, _) = request.into_parts();
-    let options = ReadOptions::read(&parts.uri, &parts.headers, key.is_some())?;
+    let known = ["partition", "from", "by", "limit", "wait", "follow", "uncommitted"];
+    let query =
+        Query::read(&parts.uri, &[if key.is_some() { &known[1..6] } else { &known }, &search::PARAMETERS].concat())?;
+    let options = ReadOptions::read(&query, &parts.headers, key.is_some())?;
     let mut upgrades = parts.headers.get_all(header::UPGRADE).iter().filter_map(|value| value.to_str().ok());
     let is_socket = upgrades.any(|value| value.to_ascii_lowercase().contains("websocket"));
     let is_events = wants_events(&parts.headers);
+    if let Some(name) = search::PARAMETERS.iter().find(|name| query.bytes(name).is_some()) {
+        if is_socket || is_events || options.follow || !options.wait.is_zero() {
+            return Err(Problem::malformed(format!(
+                "{name} applies only to existing records: instead of following or waiting, repeat the request with its Quorate-Next as ?from="
+            )));
+        }
+        return search::respond(&shared, &caller.client, &info, key.as_ref(), (&parts.uri, &query)).await;
+    }
     let only = key.as_ref().map(|key| partition_of_key(key, info.config.partitions)).or(options.partition);
     let (partitions, isolation) = (position::partitions(&info, only)?, options.isolation);
     let cursor =
@@ -171,8 +185,9 @@ pub(super) async fn respond(
     let mut page = page::gather(&shared, &caller.client, &info, cursor.clone(), limit, isolation, key.as_ref())
         .await?
         .map_err(gap_problem)?;
+    let client = caller.client.clone();
     if page.parts.is_empty() && !options.wait.is_zero() {
-        let mut subscriber = subscribe(shared, caller, info, page.next.clone());
+        let mut subscriber = subscribe(shared, caller, info.clone(), page.next.clone());
         match timeout_at(deadline, subscriber.next()).await {
             Ok(Ok(Step::Records(lines))) => {
                 let lines = lines.part(lines.first, limit);
@@ -190,7 +205,13 @@ pub(super) async fn respond(
     let tag = version
         .and_then(|version| version.last_offset.max(last))
         .filter(|tag| Some(*tag) < only.and_then(|partition| page.next.get(partition)));
-    Ok(tags.issue((keys::entity_tag(tag), page_answer(page, &parts.uri))))
+    let mut open = Vec::new();
+    if page.parts.is_empty() && key.is_none() && isolation == Isolation::Committed {
+        let read: Vec<_> = info.partitions.iter().filter(|of| partitions.contains(&of.index)).cloned().collect();
+        open = quorate_views::open_transactions(&client, &info, &read, super::outage::PARTITION_TIMEOUT).await;
+    }
+    let held_back = (!open.is_empty()).then_some([("quorate-held-back", "true")]);
+    Ok(tags.issue((keys::entity_tag(tag), held_back, page_answer(page, &parts.uri))))
 }
 
 fn page_answer(Page { parts, next }: Page, uri: &Uri) -> Response {

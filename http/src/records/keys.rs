@@ -25,6 +25,7 @@ use super::{
 };
 use crate::{
     Shared,
+    budget::ReadersClaim,
     caller::Caller,
     conditions,
     problem::Problem,
@@ -92,11 +93,16 @@ async fn searched_partition(
     Ok(is_partial.then(|| [("quorate-searched-partition", partition_of_key(key, topic.config.partitions).to_string())]))
 }
 
-async fn last_value(shared: &Shared, client: &Client, topic: &TopicInfo, key: Bytes) -> Result<Response, Problem> {
-    let (budget, partition) = (&shared.read_bytes, partition_of_key(&key, topic.config.partitions));
-    let (isolation, tags) = (Isolation::Committed, Tags::of_key(client, topic, &key).await?);
-    let fetch =
-        Fetch { budget, client, topic, partition, from: 0, isolation, key: Some(&key), bytes: 1, timeout: None };
+/// Returns the last record of a key with its offset and its memory, if it has one.
+pub(crate) async fn last_record(
+    shared: &Shared,
+    client: &Client,
+    topic: &TopicInfo,
+    key: &Bytes,
+) -> Result<Option<(u64, Record, ReadersClaim)>, Problem> {
+    let (budget, partition, isolation) =
+        (&shared.read_bytes, partition_of_key(key, topic.config.partitions), Isolation::Committed);
+    let fetch = Fetch { budget, client, topic, partition, from: 0, isolation, key: Some(key), bytes: 1, timeout: None };
     let failed = |error| match error {
         FetchError::Unreadable(found) => Problem::new(
             StatusCode::UNPROCESSABLE_ENTITY,
@@ -106,15 +112,21 @@ async fn last_value(shared: &Shared, client: &Client, topic: &TopicInfo, key: By
         FetchError::Client(error) => error.into(),
         FetchError::Problem(problem) => problem,
     };
-    let missing = |why| Problem::new(StatusCode::NOT_FOUND, "unknown-record", format!("topic {} {why}", topic.name));
-    let last_offset = match version(client, topic, &key).await? {
+    let last_offset = match version(client, topic, key).await? {
         known if known.is_indexed => known.last_offset,
         _ => scan(Fetch { bytes: SCAN_BYTES, ..fetch }).await.map_err(failed)?,
     };
-    let from = last_offset.ok_or_else(|| missing("has no record with this key"))?;
+    let Some(from) = last_offset else { return Ok(None) };
     // If compaction has removed that record meanwhile, this finds a later one.
     let found = Fetch { from, ..fetch }.run(FirstRecord(None), RECORD_BYTES_MAX).await.map_err(failed)?.decoded;
-    let (offset, record) = found.sink.0.ok_or_else(|| missing("has no record with this key"))?;
+    Ok(found.sink.0.map(|(offset, record)| (offset, record, found.claim)))
+}
+
+async fn last_value(shared: &Shared, client: &Client, topic: &TopicInfo, key: Bytes) -> Result<Response, Problem> {
+    let tags = Tags::of_key(client, topic, &key).await?;
+    let missing = |why| Problem::new(StatusCode::NOT_FOUND, "unknown-record", format!("topic {} {why}", topic.name));
+    let (offset, record, claim) =
+        last_record(shared, client, topic, &key).await?.ok_or_else(|| missing("has no record with this key"))?;
     let Some(value) = record.value else {
         return Ok(tags.issue(missing("has a tombstone for this key").with_end(offset)));
     };
@@ -124,7 +136,7 @@ async fn last_value(shared: &Shared, client: &Client, topic: &TopicInfo, key: By
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::CACHE_CONTROL, "no-store"),
     ];
-    Ok(tags.issue((headers, entity_tag(Some(offset)), found.claim.hold(value))))
+    Ok(tags.issue((headers, entity_tag(Some(offset)), claim.hold(value))))
 }
 
 /// Returns the offset of a key's last record without an index.
@@ -168,6 +180,7 @@ impl Sink for LastOffset {
         ("limit" = Option<u32>, Query, description = "The maximum number of records, between 1 and 10000. Default: 100, or unlimited with `follow`"),
         ("wait" = Option<String>, Query, description = "The maximum time to wait for the first record, such as `30s`"),
         ("follow" = Option<bool>, Query, description = "Stream new records as they arrive"),
+        super::search::Parameters,
         ("Last-Event-ID" = Option<String>, Header, description = "The ID of the last event received. Takes precedence over `from`"),
     ),
     responses(
@@ -201,6 +214,7 @@ pub(super) async fn records(
         ("key" = String, Path, description = "The percent-encoded bytes of the key. The empty key, `.` and `..` are written `~`, `~.` and `~..`"),
         ("split" = Option<String>, Query, description = "`lines`: each line of the body is the value of a record, even in NDJSON"),
         ("tombstone" = Option<bool>, Query, description = "Append a record with a null value. The body must be empty"),
+        ("json_values" = Option<bool>, Query, description = "Accept JSON objects, arrays, numbers and booleans as the values of NDJSON records"),
         ("If-Match" = Option<String>, Header, description = "Append only if the last record of the key has this offset, for example `\"41\"`"),
         ("If-None-Match" = Option<String>, Header, description = "`*`: append only if the key has no retained record"),
         ("Idempotency-Key" = Option<String>, Header, description = "Any string. Repeating a request with the same key appends its records only once, and is not a conflict"),

@@ -6,6 +6,7 @@
 //! * *Reading:* `get.rs` selects the response format: `page.rs`, `stream.rs` for NDJSON and events, or `socket.rs`.
 //!   `position.rs`, `newest.rs` and `cursor.rs` resolve read positions, and `encode.rs` encodes records as JSON.
 //!   `fetch.rs` decodes records within the memory budget.
+//! * *Searching:* `search.rs` parses a search and continues it, and `scan.rs` reads one page of it. The console uses both.
 //! * *Subscriptions:* `subscriber.rs` streams a topic. `tail.rs` reads new records once for all subscribers, `read.rs`
 //!   reads existing ones, and `outage.rs` waits for partitions without a leader.
 //! * `partition.rs`: the offsets of a partition, and single values, which `single.rs` looks up.
@@ -29,6 +30,8 @@ mod page;
 mod partition;
 mod position;
 mod read;
+mod scan;
+mod search;
 mod single;
 mod socket;
 mod stream;
@@ -49,9 +52,11 @@ pub(crate) use {
     body::receive,
     cursor::PARTITIONS_MAX,
     fetch::{Added, Fetch, FetchError, Memory, Sink},
+    keys::last_record,
     newest::last_before,
     position::{Position, resolve, unknown_partition},
     read::{held_back, removed, unreadable},
+    search::{PARAMETERS as SEARCH_PARAMETERS, search},
     single::{Lookup, lookup},
     tail::Tails,
     transaction::SpareIds,

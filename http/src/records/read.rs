@@ -175,7 +175,9 @@ pub(crate) async fn held_back(
         let detail = format!(
             "an open transaction holds back partition {partition} from offset {stable}: read record {offset} after it has ended"
         );
-        Problem::new(StatusCode::NOT_FOUND, "unknown-record", detail)
+        let mut problem = Problem::new(StatusCode::NOT_FOUND, "unknown-record", detail);
+        problem.retryable = true;
+        problem
     })
 }
 

@@ -167,7 +167,7 @@ pub(super) async fn send(client: &mpsc::Sender<Bytes>, piece: Bytes) -> bool {
 }
 
 /// Returns true if the client accepted every piece in time.
-async fn send_all(client: &mpsc::Sender<Bytes>, pieces: impl Iterator<Item = Bytes>) -> bool {
+pub(super) async fn send_all(client: &mpsc::Sender<Bytes>, pieces: impl Iterator<Item = Bytes>) -> bool {
     for piece in pieces {
         if !send(client, piece).await {
             return false;

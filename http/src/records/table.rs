@@ -64,7 +64,8 @@ pub(super) async fn table(
         let detail = format!("topic {topic} has no value for this key");
         return Err(Problem::new(StatusCode::NOT_FOUND, "unknown-record", detail));
     }
-    let name = topic.to_string();
+    let misplaced = quorate_views::misplaced_keys(&records, info.config.partitions);
+    let (name, misplaced) = (topic.to_string(), (misplaced > 0).then_some([("quorate-misplaced-keys", misplaced)]));
     let measure = move || (records.iter().map(|record| view(&name, record).json_size() + 1).sum::<usize>(), records);
     let (size, records) = shared.read_bytes.decode(measure).await?;
     let headers = [
@@ -72,7 +73,7 @@ pub(super) async fn table(
         (header::CACHE_CONTROL, "no-store".to_owned()),
         (header::CONTENT_LENGTH, size.to_string()),
     ];
-    Ok((headers, body(topic.to_string(), records, size, claim)).into_response())
+    Ok((headers, misplaced, body(topic.to_string(), records, size, claim)).into_response())
 }
 
 /// Loads a table whose size is not known in advance. A small one loads within a part of the readers' share. Larger ones

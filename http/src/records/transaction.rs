@@ -98,6 +98,7 @@ struct CommittedPart {
     tag = "records",
     params(
         ("transactional_id" = Option<String>, Query, description = "The transactional id. A request aborts an unfinished one with the same id. Default: a generated id that starts with `quorate-http-`"),
+        ("json_values" = Option<bool>, Query, description = "Accept JSON objects, arrays, numbers and booleans as values"),
         ("timeout" = Option<String>, Query, description = "The time after which the transaction is aborted if it is still open. Default: `30s`"),
     ),
     request_body(content = String, content_type = "application/x-ndjson", description = "One or more records, such as `{\"topic\":\"orders\",\"value\":\"paid\"}`"),
@@ -118,7 +119,7 @@ pub(super) async fn write(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    let query = Query::read(&uri, &["transactional_id", "timeout"])?;
+    let query = Query::read(&uri, &["transactional_id", "timeout", "json_values"])?;
     let timeout = query.parsed::<humantime::Duration>("timeout", "a duration such as 30s")?;
     if headers.contains_key("idempotency-key") {
         return Err(Problem::malformed("a transaction does not support Idempotency-Key: omit the header"));
@@ -142,12 +143,12 @@ pub(super) async fn write(
     };
     let mut received = receive(&shared.bytes, &headers, body, BATCH_BYTES_MAX, too_large).await?;
     let bytes = text(std::mem::take(&mut received.bytes))?;
-    let count = decode::lines(&bytes).count();
+    let count = decode::lines(&bytes, false).count();
     if count > RECORDS_MAX {
         return Err(too_large());
     }
     received.reserve(&shared.bytes, bytes.len(), count * RECORD_OVERHEAD).await?;
-    let topics = parse(&caller.client, &bytes).await?;
+    let topics = parse(&caller.client, &bytes, query.flag("json_values")?).await?;
     let partition_count: usize =
         topics.iter().map(|(topic, records)| records.len().min(topic.config.partitions as usize)).sum();
     received
@@ -177,9 +178,13 @@ pub(super) async fn write(
 }
 
 /// Returns the records of each topic. Mistakes are found here, before the transaction begins and fences another one.
-async fn parse(client: &Client, body: &Bytes) -> Result<Vec<(TopicInfo, Vec<ProducerRecord>)>, Problem> {
+async fn parse(
+    client: &Client,
+    body: &Bytes,
+    has_json_values: bool,
+) -> Result<Vec<(TopicInfo, Vec<ProducerRecord>)>, Problem> {
     let (mut topics, now_ms) = (BTreeMap::<TopicName, (TopicInfo, Vec<_>)>::new(), now_ms());
-    for (number, line) in decode::lines(body) {
+    for (number, line) in decode::lines(body, has_json_values) {
         let at_line = |mut problem: Problem| {
             problem.detail.insert_str(0, &format!("line {number}: "));
             problem

@@ -17,6 +17,7 @@ mod protocol;
 mod proxy;
 mod read_memory;
 mod records;
+mod search;
 mod sockets;
 mod support;
 mod topic_options;

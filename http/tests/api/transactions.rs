@@ -164,3 +164,21 @@ async fn subscribers_get_the_records_of_their_isolation() {
         assert_eq!(committed.line().await["value"], round);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn open_transactions_are_listed_with_what_they_hold_back() {
+    let api = start(1, 1).await;
+    let mut producer = api.client.transactional("<i>").build().await.unwrap();
+    let transaction = open(&api, &mut producer, "a").await;
+    assert_eq!(api.get(RECORDS).await.header("quorate-held-back"), "true");
+    assert_eq!(api.get(TRANSACTIONS).await.json()[0]["id"], "<i>");
+    assert_eq!(api.get("/v1/topics/orders/transactions").await.json()[0]["first_offset"], 0);
+    let page = api.get("/console/transactions").await;
+    assert!(
+        page.text().contains("orders, partition 0, from offset 0") && !page.text().contains("<i>"),
+        "{}",
+        page.text()
+    );
+    transaction.commit().await.unwrap();
+    crate::console::until(&api, "/console/transactions", "No transaction is open").await;
+}

@@ -8,7 +8,7 @@ use axum::{
     response::Response,
 };
 use maud::{Markup, html};
-use quorate::{PartitionIndex, TimeKind, TopicInfo, TopicName, TopicRight, Unreadable};
+use quorate::{PartitionIndex, TimeKind, TopicInfo, TopicName, Unreadable};
 use quorate_views::open_transactions;
 
 use super::{
@@ -35,8 +35,6 @@ use crate::{
     problem::Problem,
 };
 
-/// The maximum time that a search waits for a slot.
-const TURN_TIME: Duration = Duration::from_secs(10);
 /// The timeout for finding the open transactions.
 const TRANSACTIONS_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of unavailable partitions, or ranges of unreadable records, that are listed.
@@ -60,7 +58,7 @@ pub(super) async fn show(
             (status, html! { p.problem role="alert" { (text(&problem.detail)) } })
         }
     };
-    let may_write = rights.on_topic(TopicRight::Write, &topic.name) && !topic.name.is_system();
+    let may_write = rights.may_append(&topic.name);
     let content = html! {
         (form(&topic, &fields, may_write))
         (found)
@@ -77,12 +75,7 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
     let by = search::time_kind(fields).map_err(Problem::malformed)?;
     let in_all = fields.raw("all").is_some();
     let is_search = matches!(search, Search::Key(_) | Search::Text(_));
-    let _turn = match is_search {
-        true => Some(shared.searches.turn(TURN_TIME).await.ok_or_else(|| {
-            Problem::overloaded("this node is busy with other searches: reload the page, or search on another node")
-        })?),
-        false => None,
-    };
+    let _turn = if is_search { Some(shared.searches.turn().await?) } else { None };
     let begin = begin(fields)?;
     let is_first_page = begin == Begin::Search;
     let (plan, mut open) = tokio::join!(
@@ -102,6 +95,12 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
         Search::Key(key) if options.has_key_index() && !in_all => Some(key.clone().into()),
         _ => None,
     };
+    let current = match &search {
+        Search::Key(key) if is_first_page && !in_all && (indexed_key.is_some() || is_compacted) => {
+            super::key::current(shared, client, topic, &key.clone().into()).await
+        }
+        _ => html! {},
+    };
     let scan = Scan { budget, client, topic, walk, wanted: &wanted, indexed_key: indexed_key.as_ref(), throttle };
     let found = scan.page(lanes, &Cursor { has_gaps: before.has_gaps || is_compacted, ..before }).await;
     let address = |name: &str, cursor: &Cursor| {
@@ -115,6 +114,7 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
     let goes_on = is_search && found.rows.len() < PAGE && found.troubles.is_empty();
     Ok(html! {
         @if let Search::Key(key) = &search { (of_key(topic, line, key, in_all)) }
+        (current)
         @if let Search::Offset { offset, .. } = search {
             @if is_first_page && !is_one_place && is_removed(offset, &found) {
                 p.note { "The record at offset " (number(offset)) " was removed by compaction, was aborted, or is the end of a transaction." }
@@ -280,7 +280,7 @@ fn form(topic: &TopicInfo, fields: &Fields, may_write: bool) -> Markup {
                 dt { code { "2026-01-31 12:00" } } dd { "records at or after this time, in UTC unless an offset such as +01:00 follows" }
                 dt { "Record timestamp" } dd { "times refer to the timestamp that the producer set, which the table shows (default)" }
                 dt { "Arrival time" } dd { "times refer to when the leader received the record, which is the default of the CLI and the HTTP API" }
-                dt { code { "key:order-17" } } dd { "records with this key, newest first" }
+                dt { code { "key:order-17" } } dd { "the history of this key, newest first, and its current value if the topic is indexed or compacted" }
                 dt { code { "paid" } } dd { "records that contain this text in their value, key or headers, newest first" }
                 dt { code { "\"42\"" } } dd { "quoted input is always searched as text" }
             }

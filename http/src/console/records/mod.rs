@@ -5,10 +5,13 @@
 //! * `cursor.rs` holds the progress of a search. It is part of the next page's URL, so the node keeps no state.
 //! * `row.rs` and `preview.rs` render a record as a table row, `record.rs` and `value.rs` render it in full, and
 //!   `write.rs` appends one.
+//! * `key.rs` shows the current value of a key, and `export.rs` is the Filter tab.
 
 mod cursor;
+mod export;
 mod filter;
 mod json;
+mod key;
 mod lane;
 mod list;
 pub(super) mod paths;
@@ -37,6 +40,7 @@ pub(super) use {
 pub(super) fn routes() -> Router<Shared> {
     Router::new()
         .route("/console/topics/{topic}", get(list::show))
+        .route("/console/topics/{topic}/filter", get(export::show))
         .route("/console/topics/{topic}/records/{partition}/{offset}", get(record::show))
         .route(
             "/console/topics/{topic}/write",

@@ -5,6 +5,10 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
+use crate::problem::Problem;
+
+/// The maximum time that a search waits for a slot.
+const TURN_TIME: Duration = Duration::from_secs(10);
 /// The combined read rate of all searches on a node.
 const BYTES_PER_SECOND: u64 = 32 << 20;
 /// The maximum number of concurrent searches on a node. Further searches wait.
@@ -25,13 +29,16 @@ impl Default for Throttle {
 }
 
 impl Throttle {
-    /// Waits at most `wait_max` for a search slot.
-    pub(super) async fn turn(&self, wait_max: Duration) -> Option<SemaphorePermit<'_>> {
-        tokio::time::timeout(wait_max, self.turns.acquire()).await.ok()?.ok()
+    /// Waits for a search slot.
+    pub(crate) async fn turn(&self) -> Result<SemaphorePermit<'_>, Problem> {
+        let turn = tokio::time::timeout(TURN_TIME, self.turns.acquire()).await.ok().and_then(Result::ok);
+        turn.ok_or_else(|| {
+            Problem::overloaded("this node is busy with other searches: try again, or search on another node")
+        })
     }
 
     /// Accounts for bytes that were read, and sleeps as long as the rate limit requires.
-    pub(super) async fn pay(&self, bytes: u64) {
+    pub(crate) async fn pay(&self, bytes: u64) {
         tokio::time::sleep(self.debt(bytes, Instant::now())).await;
     }
 

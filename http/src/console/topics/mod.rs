@@ -9,6 +9,7 @@ mod partitions;
 mod policy;
 mod settings;
 mod state;
+mod storage;
 
 use axum::{
     Router,
@@ -41,13 +42,15 @@ pub(super) fn routes() -> Router<Shared> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tab {
     Records,
+    Export,
     Partitions,
     Groups,
     Settings,
 }
 
-const TABS: [(Tab, &str, &str); 4] = [
+const TABS: [(Tab, &str, &str); 5] = [
     (Tab::Records, "Records", ""),
+    (Tab::Export, "Filter", "/filter"),
     (Tab::Partitions, "Partitions", "/partitions"),
     (Tab::Groups, "Groups", "/groups"),
     (Tab::Settings, "Settings", "/settings"),

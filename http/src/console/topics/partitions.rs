@@ -51,6 +51,7 @@ async fn partitions(shared: &Shared, caller: &Caller, topic: &str, fields: &Fiel
     let records: Vec<_> = rates.iter().map(|rate| rate.map(|rate| rate.records)).collect();
     let part = Part::of(fields, topic.partitions.len());
     let compaction = compaction::section(caller, &topic, part, may_manage).await?;
+    let storage = super::storage::section(&caller.client, &topic, part.rows(&topic.partitions)).await?;
     let mut open = open_transactions(&caller.client, &topic, part.rows(&topic.partitions), TRANSACTIONS_TIMEOUT).await;
     open.sort_by_key(|view| view.started_at_ms);
     let content = html! {
@@ -58,6 +59,7 @@ async fn partitions(shared: &Shared, caller: &Caller, topic: &str, fields: &Fiel
             (chart("Records written per second", "15 min ago", &[Series { name: "records/s", values: &records }], Unit::Count))
             (table(&topic, part.rows(&topic.partitions), may_manage))
             (part.links(|from| format!("{}/partitions?from={from}", address(&topic.name))))
+            (storage)
             (transactions(&open))
             (recoveries(&topic))
         }

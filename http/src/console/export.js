@@ -1,0 +1,51 @@
+// The Filter tab: skips pages without matches, and joins the pages of a search into one CSV file.
+
+const BYTES_MAX = 512 * 2 ** 20;
+const link = document.getElementById("download");
+const status = document.getElementById("downloaded");
+const next = document.querySelector("#next[data-is-empty]");
+const timer = next && setTimeout(() => location.replace(next.href), 500);
+// Whoever uses the page stops the search.
+for (const event of ["pointerdown", "keydown"]) {
+  addEventListener(event, () => {
+    clearTimeout(timer);
+    if (next) stop();
+  }, { once: true });
+}
+
+/** @param {string | undefined} url @returns {Promise<Blob>} */
+async function download(url) {
+  // With a byte-order mark, spreadsheets read the file as UTF-8.
+  const parts = [new Blob(["\ufeff"])];
+  for (let bytes = 0, failures = 0; url; ) {
+    const response = await fetch(url);
+    failures = [429, 503].includes(response.status) ? failures + 1 : 0;
+    if (failures > 0 && failures < 5) {
+      await new Promise((resolve) => setTimeout(resolve, 1000));
+      continue;
+    }
+    if (!response.ok) throw new Error((await response.json()).detail);
+    const text = await response.text();
+    parts.push(new Blob([parts.length > 1 ? text.slice(text.indexOf("\n") + 1) : text]));
+    bytes += parts[parts.length - 1].size;
+    if (bytes > BYTES_MAX) throw new Error("the file exceeds 512 MiB; narrow the search, or use quorate consume --format csv");
+    status.textContent = `Page ${parts.length - 1}, ${Math.ceil(bytes / 1024)} KiB so far.`;
+    url = response.headers.get("link")?.match(/<(.*)>/)?.[1];
+  }
+  return new Blob(parts, { type: "text/csv" });
+}
+
+link?.addEventListener("click", async (event) => {
+  event.preventDefault();
+  if (link.ariaBusy === "true") return;
+  link.ariaBusy = "true";
+  try {
+    const href = URL.createObjectURL(await download(link.href));
+    Object.assign(document.createElement("a"), { href, download: link.dataset.file }).click();
+    setTimeout(() => URL.revokeObjectURL(href), 60_000);
+    status.textContent = "The download is complete.";
+  } catch (error) {
+    status.textContent = `Nothing was saved: ${error.message}`;
+  }
+  link.ariaBusy = "false";
+});

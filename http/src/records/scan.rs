@@ -1,0 +1,182 @@
+//! One page of a search: a scan of limited duration, whose matches are written as rows.
+
+use std::{
+    io::{self, Write},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use quorate::{Error, PartitionIndex, Record};
+use quorate_views::{Match, RecordFilter, RecordView};
+
+use super::{
+    cursor::Cursor,
+    fetch::{Added, Fetch, FetchError, Memory, Sink},
+    read::Gap,
+};
+use crate::{Shared, problem::Problem};
+
+/// The time after which a page ends. The node's rate limit for searches bounds the bytes that it reads meanwhile.
+const SCAN_TIME: Duration = Duration::from_secs(1);
+pub(super) const READ_BYTES: usize = 1 << 20;
+/// The size after which a page takes no further row, and the size of the largest row.
+const PAGE_BYTES_MAX: usize = 8 << 20;
+const ROW_BYTES_MAX: usize = 16 << 20;
+
+/// A function that writes a record as a row.
+pub(super) type WriteRow = Box<dyn Fn(&RecordView<'_>, &mut dyn Write) -> io::Result<()> + Send + Sync>;
+
+/// What a search selects, and how it writes that.
+pub(super) struct Selection {
+    pub(super) topic: String,
+    pub(super) filter: RecordFilter,
+    pub(super) write: WriteRow,
+}
+
+/// The matches of one page.
+#[derive(Default)]
+pub(crate) struct Matches {
+    /// The text of the rows, in parts that hold their memory.
+    pub(crate) parts: Vec<Bytes>,
+    pub(crate) rows: usize,
+    pub(crate) scanned: u64,
+    pub(crate) not_json: u64,
+    bytes: usize,
+}
+
+/// Scans the partitions in order, and advances `next` toward `ends`. An error after some progress is left to the next page.
+pub(super) async fn scan(
+    shared: &Shared,
+    mut fetch: Fetch<'_>,
+    selection: Selection,
+    (next, ends): (&mut Cursor, &Cursor),
+    rows_max: usize,
+) -> Result<Result<Matches, Gap>, Problem> {
+    let (selection, deadline, mut page) = (Arc::new(selection), Instant::now() + SCAN_TIME, Matches::default());
+    let with_short_timeout = shared.read_bytes.with_short_timeout();
+    for partition in ends.partitions() {
+        while let Some((from, end)) = next.get(partition).zip(ends.get(partition)).filter(|(from, end)| from < end) {
+            if page.rows >= rows_max
+                || page.bytes >= PAGE_BYTES_MAX
+                || fetch.timeout.is_some() && Instant::now() >= deadline
+            {
+                return Ok(Ok(page));
+            }
+            let (selection, limits) =
+                (selection.clone(), (rows_max - page.rows, PAGE_BYTES_MAX - page.bytes, deadline));
+            let rows = Rows {
+                selection,
+                partition,
+                offsets: from..end,
+                limits,
+                text: Vec::new(),
+                count: 0,
+                scanned: 0,
+                not_json: 0,
+            };
+            let budget = if page.parts.is_empty() { fetch.budget } else { &with_short_timeout };
+            let fetched = match (Fetch { budget, partition, from, ..fetch }).run(rows, 2 * READ_BYTES).await {
+                Ok(fetched) => fetched,
+                Err(_) if fetch.timeout.is_some() => return Ok(Ok(page)),
+                Err(FetchError::Client(Error::OffsetOutOfRange { log_start_offset, end_offset, .. })) => {
+                    let to = if from < log_start_offset { log_start_offset } else { end_offset };
+                    return Ok(Err(Gap { partition, from, to, unreadable: None }));
+                }
+                Err(FetchError::Unreadable(found)) => {
+                    return Ok(Err(Gap { partition, from, to: found.offsets.end, unreadable: Some(found) }));
+                }
+                Err(FetchError::Client(error)) => return Err(error.into()),
+                Err(FetchError::Problem(problem)) => return Err(problem),
+            };
+            let Rows { offsets, mut text, count, scanned, not_json, .. } = fetched.decoded.sink;
+            let reached = match fetched.decoded.is_complete {
+                true if fetch.key.is_some() && fetched.next_offset >= fetched.end_offset => end,
+                true => fetched.next_offset.min(end),
+                false => offsets.start,
+            };
+            if reached <= from {
+                let detail = format!(
+                    "the match at or after offset {from} of partition {partition} exceeds {ROW_BYTES_MAX} bytes as text: select fewer fields"
+                );
+                return if fetched.decoded.is_complete || fetch.timeout.is_some() {
+                    Ok(Ok(page))
+                } else {
+                    Err(Problem::too_large(detail))
+                };
+            }
+            next.set(partition, reached);
+            (page.rows, page.bytes) = (page.rows + count, page.bytes + text.len());
+            (page.scanned, page.not_json) = (page.scanned + scanned, page.not_json + not_json);
+            text.shrink_to_fit();
+            page.parts.extend((count > 0).then(|| fetched.decoded.claim.hold(text.into())));
+            // Only the first read waits long for a leader or the archive.
+            fetch.timeout = Some(SCAN_TIME);
+            shared.searches.pay(fetched.bytes as u64).await;
+        }
+    }
+    Ok(Ok(page))
+}
+
+/// A sink for the matches of one read.
+struct Rows {
+    selection: Arc<Selection>,
+    partition: PartitionIndex,
+    /// The offsets that are still to be scanned.
+    offsets: std::ops::Range<u64>,
+    /// The number of rows, their size and the time at which it is full.
+    limits: (usize, usize, Instant),
+    text: Vec<u8>,
+    count: usize,
+    scanned: u64,
+    not_json: u64,
+}
+
+impl Sink for Rows {
+    const IS_SLOW: bool = true;
+
+    fn add(&mut self, offset: u64, record: Record, memory: &mut Memory) -> Added {
+        if offset >= self.offsets.end {
+            self.offsets.start = self.offsets.end;
+            return Added::Last;
+        }
+        let Selection { topic, filter, write } = &*self.selection;
+        let found = filter.check(&record);
+        if found == Match::Yes {
+            let (view, mut size) = (RecordView { topic, partition: self.partition, offset, record: &record }, Size(0));
+            if write(&view, &mut size).is_err() {
+                return Added::Last;
+            }
+            if !memory.keep(size.0) {
+                return Added::Rejected;
+            }
+            self.count += usize::from(write(&view, &mut self.text).is_ok());
+        }
+        (self.offsets.start, self.scanned) = (offset + 1, self.scanned + 1);
+        self.not_json += u64::from(found == Match::NotJson);
+        let (count_max, bytes_max, deadline) = self.limits;
+        // After a slow read, the page would otherwise advance by one record.
+        if self.scanned == 1 {
+            self.limits.2 = deadline.max(Instant::now() + SCAN_TIME / 4);
+        }
+        if self.count >= count_max || self.text.len() >= bytes_max || Instant::now() >= self.limits.2 {
+            Added::Last
+        } else {
+            Added::More
+        }
+    }
+}
+
+/// Counts the bytes of a row, and fails if it is too large.
+struct Size(usize);
+
+impl Write for Size {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0 += bytes.len();
+        if self.0 > ROW_BYTES_MAX { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(bytes.len()) }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,191 @@
+//! Searches: filters, an end position, selected fields and CSV. The node keeps no state, so the URL of the next page has it all.
+
+use axum::{
+    http::{HeaderMap, Uri, header},
+    response::{IntoResponse, Response},
+};
+use bytes::Bytes;
+use quorate::{Client, Isolation, TimeKind, TopicInfo, partition_of_key};
+use quorate_views::{RecordFilter, RecordLayout};
+
+use super::{
+    cursor::Cursor,
+    fetch::Fetch,
+    get::ReadOptions,
+    page::RECORDS_MAX,
+    position::{self, Position},
+    scan::{Matches, READ_BYTES, Selection, WriteRow, scan},
+    stream::{limited, send_all},
+};
+use crate::{
+    Shared,
+    problem::{Problem, insert_next},
+    query::Query,
+};
+
+const TRANSACTION_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
+/// The parameters that make a read a search.
+pub(crate) const PARAMETERS: [&str; 6] = ["grep", "where", "until", "fields", "format", "json_values"];
+
+#[derive(utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+#[expect(dead_code, reason = "only for the OpenAPI document")]
+pub(super) struct Parameters {
+    /// A regular expression that the value must match
+    grep: Option<String>,
+    /// A condition such as `value.user.name=alice`, on `key`, `header.NAME`, `timestamp_ms`, `value` or a part of it
+    r#where: Option<Vec<String>>,
+    /// The position before which the search ends, in the notation of `from`. Default: `last`
+    until: Option<String>,
+    /// The fields to return, such as `offset,key,value.user.name`
+    fields: Option<String>,
+    /// `json` (default) or `csv`
+    format: Option<String>,
+    /// Return values that are JSON objects, arrays, numbers or booleans as such, not as strings
+    json_values: Option<bool>,
+}
+
+/// One page of a search.
+pub(crate) struct SearchPage {
+    pub(crate) matches: Matches,
+    /// The number of offsets that are left to scan.
+    pub(crate) left: u64,
+    pub(crate) next_url: String,
+    cursor: String,
+}
+
+pub(crate) async fn search(
+    shared: &Shared,
+    client: &Client,
+    topic: &TopicInfo,
+    key: Option<&Bytes>,
+    (uri, query): (&Uri, &Query),
+    (write, rows_default): (WriteRow, usize),
+) -> Result<SearchPage, Problem> {
+    let ReadOptions { partition, from, limit, isolation, .. } =
+        ReadOptions::read(query, &HeaderMap::new(), key.is_some())?;
+    let until = query.text("until")?.map_or(Ok(Position::Last), str::parse).map_err(Problem::malformed)?;
+    let is_for_until =
+        matches!(until, Position::AtTime(..)) || !matches!(from, Position::AtTime(..) | Position::After(_));
+    let mut until = until.by(query.text("by")?.filter(|_| is_for_until))?;
+    let is_reversed = match (&from, &until) {
+        (Position::Offset(from), Position::Offset(until)) => until < from,
+        (Position::AtTime(from, _), Position::AtTime(until, _)) => until < from,
+        _ => false,
+    };
+    if is_reversed {
+        return Err(Problem::malformed("until is before from, so there is nothing to read: swap them"));
+    }
+    // Timestamps may be out of order, so their range is a filter.
+    let mut window = Vec::new();
+    if let Position::AtTime(ms, TimeKind::Timestamp) = until {
+        window.push(format!("timestamp_ms<{ms}"));
+        if let Position::AtTime(ms, TimeKind::Timestamp) = from {
+            window.push(format!("timestamp_ms>={ms}"));
+        }
+        until = Position::Last;
+    }
+    let conditions = [query.texts("where")?, window.iter().map(String::as_str).collect()].concat();
+    let filter = RecordFilter::new(query.text("grep")?, &conditions).map_err(Problem::malformed)?;
+
+    let only = key.map(|key| partition_of_key(key, topic.config.partitions)).or(partition);
+    let (budget, partitions) = (&shared.read_bytes, position::partitions(topic, only)?);
+    let given = match &from {
+        Position::First => Vec::new(),
+        Position::After(cursor) => cursor.partitions().collect(),
+        _ => partitions.clone(),
+    };
+    let mut next = position::resolve(budget, client, topic, &partitions, from, isolation).await?;
+    let _turn = shared.searches.turn().await?;
+    let ends = ends(shared, client, topic, &partitions, until, isolation).await?;
+    let url = |cursor: &str| {
+        let is_kept = |given: &&str| !matches!(given.split('=').next(), Some("" | "from" | "until"));
+        let kept: String =
+            uri.query().unwrap_or_default().split('&').filter(is_kept).map(|given| format!("&{given}")).collect();
+        let window: String = window.iter().map(|condition| format!("&where={condition}")).collect();
+        format!("{}?from={cursor}&until={ends}{kept}{window}", uri.path()).replace('<', "%3C").replace('>', "%3E")
+    };
+    let fetch =
+        Fetch { budget, client, topic, partition: 0, from: 0, isolation, key, bytes: READ_BYTES, timeout: None };
+    let selection = Selection { topic: topic.name.to_string(), filter, write };
+    let matches = scan(shared, fetch, selection, (&mut next, &ends), limit.unwrap_or(rows_default)).await?;
+    let matches = matches.map_err(|gap| gap.problem(next.clone(), url))?;
+    let left_in = |index: &u32| ends.get(*index)?.checked_sub(next.get(*index)?).filter(|left| *left > 0);
+    let (left, current) =
+        (partitions.iter().filter_map(left_in).sum(), partitions.iter().find(|index| left_in(index).is_some()));
+    // Retention may move the first offset of a partition before the scan gets there.
+    let kept =
+        partitions.iter().filter(|index| given.contains(index) || current.is_none_or(|current| *index <= current));
+    let mut cursor: Cursor = kept.filter_map(|index| Some((*index, next.get(*index)?))).collect();
+    (cursor.topic, cursor.history) = (next.topic, next.history);
+    let cursor = cursor.to_string();
+    Ok(SearchPage { matches, left, next_url: url(&cursor), cursor })
+}
+
+/// Resolves the end of a search to existing offsets. Waits for a transaction that holds back acknowledged records before it.
+async fn ends(
+    shared: &Shared,
+    client: &Client,
+    topic: &TopicInfo,
+    partitions: &[u32],
+    until: Position,
+    isolation: Isolation,
+) -> Result<Cursor, Problem> {
+    let wanted_by = if matches!(until, Position::Newest(_)) { isolation } else { Isolation::Uncommitted };
+    let mut ends = position::resolve(&shared.read_bytes, client, topic, partitions, until, wanted_by).await?;
+    let mut readable = position::ends(client, topic, partitions, isolation).await?;
+    let short: Vec<_> = partitions.iter().copied().filter(|index| readable.get(*index) < ends.get(*index)).collect();
+    if !short.is_empty() && isolation == Isolation::Committed {
+        tokio::time::timeout(TRANSACTION_TIMEOUT, client.wait_until_readable(topic, &short)).await.map_err(|_| {
+            Problem::not_ready("an open transaction holds back records of the range: try again, or search until an earlier position")
+        })??;
+        readable = position::ends(client, topic, partitions, isolation).await?;
+    }
+    partitions.iter().for_each(|index| ends.set(*index, ends.get(*index).min(readable.get(*index)).unwrap_or(0)));
+    Ok(ends)
+}
+
+/// Responds with one page as NDJSON or CSV.
+pub(super) async fn respond(
+    shared: &Shared,
+    client: &Client,
+    topic: &TopicInfo,
+    key: Option<&Bytes>,
+    (uri, query): (&Uri, &Query),
+) -> Result<Response, Problem> {
+    let has_json_values = query.flag("json_values")?;
+    let layout = RecordLayout::new(query.text("fields")?, has_json_values).map_err(Problem::malformed)?;
+    let (kind, head, write): (_, _, WriteRow) = match query.text("format")? {
+        None | Some("json") => {
+            ("application/x-ndjson", None, Box::new(move |view, mut out| layout.write_json(view, &mut out)))
+        }
+        Some("csv") if !has_json_values => (
+            "text/csv; charset=utf-8",
+            Some(layout.csv_header()),
+            Box::new(move |view, mut out| layout.write_csv(view, &mut out)),
+        ),
+        Some(_) => return Err(Problem::malformed("format must be json, or csv without json_values")),
+    };
+    let SearchPage { matches, left, next_url, cursor } =
+        search(shared, client, topic, key, (uri, query), (write, RECORDS_MAX)).await?;
+    let file = format!("attachment; filename=\"{}{}.csv\"", topic.name.topic, if left > 0 { "-partial" } else { "" });
+    let attachment = head.is_some().then_some([(header::CONTENT_DISPOSITION, file)]);
+    let parts: Vec<Bytes> = head.map(Bytes::from).into_iter().chain(matches.parts).collect();
+    let size: usize = parts.iter().map(Bytes::len).sum();
+    let headers = [
+        ("content-type", kind.to_owned()),
+        ("content-length", size.to_string()),
+        ("cache-control", "no-store".to_owned()),
+        ("quorate-complete", (left == 0).to_string()),
+        ("quorate-not-json", matches.not_json.to_string()),
+    ];
+    let pieces = parts.into_iter().flat_map(super::encode::Line::Encoded).collect::<Vec<_>>().into_iter();
+    let mut response =
+        (headers, attachment, limited(size, |client| async move { _ = send_all(&client, pieces).await }))
+            .into_response();
+    insert_next(response.headers_mut(), Some(&cursor), &next_url);
+    if left == 0 {
+        response.headers_mut().remove(header::LINK);
+    }
+    Ok(response)
+}

@@ -1,0 +1,115 @@
+//! Tests of searches, in the API and in the console.
+
+use quorate::{Grant, Name, TopicConfig, TopicOptionChanges};
+
+use crate::{
+    records::{NDJSON, name},
+    support::Api,
+};
+
+const RECORDS: &str = "/v1/topics/logs/records";
+
+/// The timestamps descend, and record 10 is not JSON.
+async fn start() -> Api {
+    let (api, config) =
+        (Api::start(1).await, TopicConfig { partitions: 2, replication_factor: 1, ..TopicConfig::default() });
+    api.client.create_topic_with_options(&name("logs"), config, TopicOptionChanges::new().index_keys()).await.unwrap();
+    let line = |n: i64| {
+        format!(r#"{{"key":"k{}","timestamp_ms":{},"value":{{"n":{n},"text":"<b>"}}}}"#, n % 3, 1_700_000_000_010 - n)
+    };
+    let body = (0..10).map(line).collect::<Vec<_>>().join("\n") + "\n{\"value\":\"text\"}";
+    assert_eq!(api.post(&format!("{RECORDS}?json_values"), &[NDJSON], body).await.status, 200);
+    api
+}
+
+/// Follows all pages, and appends a match after the first.
+async fn numbers(api: &Api, mut url: String) -> Vec<u64> {
+    let mut found = Vec::new();
+    loop {
+        let page = api.get(&url).await;
+        assert_eq!(page.status, 200, "{}", page.text());
+        found.extend(
+            page.text()
+                .lines()
+                .map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap()["value"]["n"].as_u64().unwrap()),
+        );
+        if page.header("quorate-complete") == "true" {
+            found.sort_unstable();
+            return found;
+        }
+        url = page.header("link")[1..].split_once('>').unwrap().0.to_owned();
+        api.post(&format!("{RECORDS}?partition=1"), &[], r#"{"n":99}"#).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_pages_of_a_search_have_each_match_once() {
+    let api = start().await;
+    for (query, expected) in [
+        ("records?where=value.n%3E3&where=key!=k0", &[4, 5, 7, 8][..]),
+        ("records?grep=:[12],", &[1, 2]),
+        ("records?from=@1700000000003&until=@1700000000006&by=timestamp", &[5, 6, 7]),
+        ("keys/k0/records?where=value.n!=3", &[0, 6, 9]),
+        ("records?until=0", &[]),
+    ] {
+        assert_eq!(numbers(&api, format!("/v1/topics/logs/{query}&json_values&limit=1")).await, expected, "{query}");
+    }
+    let all = format!("{RECORDS}?json_values&where=value.n%3E8");
+    assert_eq!(numbers(&api, all.clone()).await, numbers(&api, all + "&limit=1").await, "later records are left out");
+    let csv = api.get(&format!("{RECORDS}?where=value.n=4&fields=key,value.n&format=csv")).await;
+    assert_eq!((csv.text(), csv.header("quorate-not-json")), ("key,value.n\r\n\"k1\",\"4\"\r\n", "1"));
+    for query in [
+        "grep=(",
+        "where=n=1",
+        "fields=",
+        "format=xml",
+        "until=soon",
+        "from=5&until=1",
+        "grep=a&follow",
+        "until=5&by=timestamp",
+    ] {
+        assert_eq!(api.get(&format!("{RECORDS}?{query}")).await.status, 400, "{query}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_console_filters_and_shows_the_current_value_of_a_key() {
+    let api = start().await;
+    let page = api
+        .get("/console/topics/logs/filter?where=value.n%3E3%0D%0Akey%3Dk0&grep=&from=&by=timestamp&fields=value.text")
+        .await;
+    assert!(
+        page.text().contains("2 found") && page.text().contains("&lt;b&gt;") && !page.text().contains("<b>"),
+        "{}",
+        page.text()
+    );
+    assert_eq!(api.get("/console/topics/logs/filter?where=n").await.status, 400);
+    api.post(&format!("{RECORDS}?key=k0&tombstone"), &[], "").await;
+    assert!(api.get("/console/topics/logs?q=key:k0").await.text().contains("The key is deleted"));
+    assert_eq!(api.get("/v1/topics/logs/storage").await.json()[1]["archived_bytes"], 0);
+    assert_eq!(api.get("/v1/archive").await.json()["enabled"], false);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_append_permission_reveals_no_record() {
+    let mut api = start().await;
+    api.post(RECORDS, &[("idempotency-key", RECORDS)], "new").await;
+    let shipper =
+        api.cluster.add_user(&Name::parse("web").unwrap(), &[Grant::parse("append logs").unwrap()]).await.unwrap();
+    api.serve(quorate::Client::connect(&shipper).await.unwrap());
+    let key = "/v1/topics/logs/keys/k0/records";
+    for path in [RECORDS, key] {
+        for is_retry in [false, true] {
+            let appended = api.post(path, &[("idempotency-key", path)], "new").await.json();
+            assert_eq!(appended["appended"][0]["duplicate"], is_retry, "{appended}");
+        }
+    }
+    for condition in [("if-none-match", "*"), ("if-match", "\"0\"")] {
+        assert_eq!(api.post(key, &[condition], "new").await.status, 403);
+    }
+    for path in
+        ["records", "records?grep=n", "records?follow", "keys/k0", "keys/k0/records", "table", "partitions/0/records/0"]
+    {
+        assert_eq!(api.get(&format!("/v1/topics/logs/{path}")).await.status, 403, "{path}");
+    }
+}
