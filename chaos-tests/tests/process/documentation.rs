@@ -1,7 +1,8 @@
 //! Runs every command of the README and the pages in `docs/`, in order, in one shell per page.
 //!
 //! The commands come from the blocks marked `sh`. [`CHANGES`] lists replacements for those that cannot run here, with the reasons.
-//! The test fails if a command fails, or if one of the changes is not needed any more.
+//! The test fails if a command fails, if the lines after "The output ends with:" are not printed,
+//! or if one of the changes is not needed any more.
 
 use std::{
     fs,
@@ -152,6 +153,15 @@ async fn run(project: &Path, page: &Path, commands: &str) -> Vec<String> {
         let group = shell.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)).unwrap();
         kill_process_group(group, Signal::KILL).unwrap();
         panic!("{} takes longer than {PAGE_MAX:?}", page.display());
+    }
+    let (text, log) = (fs::read_to_string(page).unwrap(), String::from_utf8_lossy(&log));
+    let mut printed = log.lines();
+    for line in text
+        .split("The output ends with:\n\n```text\n")
+        .skip(1)
+        .flat_map(|rest| rest.lines().take_while(|line| *line != "```"))
+    {
+        assert!(printed.any(|found| found == line), "{} does not print {line}", page.display());
     }
     let failures = fs::read_to_string(at("failures")).unwrap_or_default();
     failures.lines().map(str::to_owned).collect()
