@@ -29,7 +29,7 @@ pub(super) async fn current(shared: &Shared, client: &Client, topic: &TopicInfo,
                     @let shown = record.value.as_ref().and_then(|bytes| value::show(bytes, Form::of(bytes), false));
                     p { "Record " a href=(paths::record(&topic.name, partition, offset)) { (partition) "@" (offset) } ", " (when(record.timestamp_ms)) }
                     @if record.value.is_none() { p { "The key is deleted: its last record is a tombstone." } }
-                    @if let Some((shown, is_complete)) = shown { pre tabindex="0" { code { (shown) } } @if !is_complete { p.muted { "The record's page has the rest." } } }
+                    @if let Some((shown, is_complete)) = shown { pre.value tabindex="0" { (shown) } @if !is_complete { p.muted { "The record's page has the rest." } } }
                 },
                 Ok(Ok(None)) => p { "The key has no record in its partition." },
                 Ok(Err(problem)) => p.problem { (text(&problem.detail)) },
