@@ -12,7 +12,7 @@ use std::{
 };
 
 use futures::future::join_all;
-use quorate_cluster_config::{GroupId, NodeId, PartitionId, ReplicaId};
+use quorate_cluster_config::{GroupId, NodeId, PartitionId, ReplicaId, TopicName};
 use quorate_metadata::prefer_leaders;
 use quorate_protocol::ReplicaRole;
 use quorate_raft::{PartitionReplica, every};
@@ -37,6 +37,8 @@ const REPLICAS_PER_TRANSFER: usize = 100;
 /// The number of iterations for which a new topic is left out of the balance. Short-lived topics would keep changing the preferred
 /// leaders of the others.
 const YOUNG_FOR: usize = 10;
+/// The time without a new topic after which coordinators move to even out other partitions. A move interrupts Kafka's group members.
+const COORDINATORS_STAY_FOR: Duration = Duration::from_secs(30);
 
 /// The inputs of the preferred leaders: the nodes that may lead, the end of the applied metadata, and the first log index of the
 /// topics that are left out.
@@ -49,6 +51,7 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
     let mut led_since: BTreeMap<ReplicaId, Instant> = BTreeMap::new();
     let mut resignation: Option<Resignation> = None;
     let (mut turn, mut statuses_before) = (0_usize, Arc::default());
+    let mut newest_topic = (None, Instant::now());
     let mut ticks = every(INTERVAL);
     loop {
         ticks.tick().await;
@@ -59,6 +62,12 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
             loads.iter().filter(|load| load.live && load.takes_leaders).map(|load| load.node).collect();
         if seen.0 != eligible {
             seen = (eligible.clone(), Instant::now());
+        }
+        if applied_ends.front() != Some(&applied_end) {
+            let created_at = state.topics().map(|topic| topic.created_at).max();
+            if created_at > newest_topic.0 {
+                newest_topic = (created_at, Instant::now());
+            }
         }
         applied_ends.push_front(applied_end);
         applied_ends.truncate(YOUNG_FOR);
@@ -97,12 +106,20 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
             preferred_before = Some((outlook, preferred));
             continue;
         }
+        let groups = state
+            .topic_named(&TopicName::consumer_groups())
+            .filter(|_| newest_topic.1.elapsed() < COORDINATORS_STAY_FOR);
+        let staying = groups.filter(|topic| {
+            led().filter(|status| status.partition.topic == topic.id).count()
+                <= topic.partitions.len().div_ceil(outlook.0.len().max(1))
+        });
         let is_due = |status: &&ReplicaStatus| {
             preferred.get(&status.partition).is_some_and(|node| {
                 *node != us.id
                     && member.fitness_of(*node) == Fitness::Fit
                     && !member.is_indexing(*node, GroupId::Partition(status.partition))
             }) && state.move_of(status.partition).is_none()
+                && staying.is_none_or(|topic| topic.id != status.partition.topic)
                 && led_since.get(&status.replica).is_some_and(|since| since.elapsed() >= HELD_MIN)
         };
         let due = led().filter(is_due).filter_map(|status| member.replicas.running(status.replica));
