@@ -216,9 +216,13 @@ async fn a_node_stays_caught_up_if_a_full_disk_stops_all_its_replicas() {
     start_all(&mut nodes).await;
     let cli = Cli::new(&servers(&nodes));
     cli.ok(&["topic", "create", "orders", "--partitions", "1", "--replication-factor", "1"], b"").await;
-    nodes[0].set_faults(NodeFaults { no_space: true, ..NodeFaults::default() }).unwrap();
-    until("the replica has stopped", WITHIN, async || {
-        cli.run(&["produce", "orders", "--timeout", "1s"], &vec![b'x'; 900 << 10]).await;
+    // A write fails only if the disk fills between two measurements of its free space. Later ones are rejected.
+    until("the replica has stopped", 3 * WITHIN, async || {
+        nodes[0].set_faults(NodeFaults::default()).unwrap();
+        until_ready(&nodes[0], &[]).await;
+        nodes[0].set_faults(NodeFaults { no_space: true, ..NodeFaults::default() }).unwrap();
+        cli.run(&["produce", "orders", "--timeout", "1s"], "some record\n".repeat(200_000).as_bytes()).await;
+        until_not_ready(&nodes[0], &[], "log.reserve_bytes").await;
         let health = String::from_utf8(cli.run(&["cluster", "health"], b"").await.stdout).unwrap();
         if health.contains("all of its replicas have failed") { Ok(()) } else { Err(health) }
     })
