@@ -5,10 +5,11 @@ use axum::{
     http::{StatusCode, Uri},
     response::Response,
 };
-use maud::{Markup, PreEscaped, html};
+use maud::{Markup, html};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate::TopicName;
 use quorate_views::{RecordLayout, RecordView};
+use serde::{Deserialize, Serialize};
 
 use super::{paths, preview::Preview, search::time_kind_select};
 use crate::{
@@ -99,12 +100,14 @@ async fn find(shared: &Shared, caller: &Caller, name: &TopicName, fields: &Field
         .map_err(|_| Problem::malformed("the filter is too long, or the page is invalid: start a new search"))?;
     let query = Query::read(&uri, &[&["from", "by", "partition"], &SEARCH_PARAMETERS[..]].concat())?;
     let layout = RecordLayout::new(query.text("fields")?.or(Some("key,value")), false).map_err(Problem::malformed)?;
-    let (columns, linked): (Vec<_>, _) = (layout.names().map(text).collect(), name.clone());
+    let columns: Vec<_> = layout.names().map(text).collect();
     let write = move |view: &RecordView<'_>, out: &mut dyn std::io::Write| {
-        out.write_all(row(&linked, &layout, view).0.as_bytes())
+        serde_json::to_writer(out, &Row::of(&layout, view)).map_err(std::io::Error::from)
     };
     let page = search(shared, &caller.client, &topic, None, (&uri, &query), (Box::new(write), ROWS_PER_PAGE)).await?;
     let next = encoded(fields.iter().filter(|(name, _)| *name != "page").chain([("page", page.next_url.as_str())]));
+    let rows = page.matches.parts.iter().flat_map(|part| serde_json::Deserializer::from_slice(part).into_iter::<Row>());
+    let rows = rows.collect::<Result<Vec<_>, _>>().map_err(|error| Problem::internal(error.to_string()))?;
     let not_json = page.matches.not_json;
     Ok(html! {
         section #matches {
@@ -122,20 +125,36 @@ async fn find(shared: &Shared, caller: &Caller, name: &TopicName, fields: &Field
                 table {
                     caption { "Matching records, by partition and offset" }
                     thead { tr { th scope="col" { "Record" } th scope="col" { "Timestamp" } @for column in columns { th scope="col" { (column) } } } }
-                    tbody { @for part in &page.matches.parts { (PreEscaped(String::from_utf8_lossy(part))) } }
+                    tbody { @for row in &rows { (row.html(name)) } }
                 }
             }
         }
     })
 }
 
-fn row(topic: &TopicName, layout: &RecordLayout, view: &RecordView<'_>) -> Markup {
-    html! {
-        tr {
-            th scope="row" { a href=(paths::record(topic, view.partition, view.offset)) { (view.partition) "@" (view.offset) } }
-            td.when { (when(view.record.timestamp_ms)) }
-            @for cell in layout.cells(view) {
-                td.field { @match cell { Some(bytes) => (Preview::of(&bytes, 0..0).html()), None => span.muted { "null" } } }
+/// A match. A search returns bytes, so rows pass through it as data and are escaped when the page is rendered.
+#[derive(Serialize, Deserialize)]
+struct Row {
+    partition: u32,
+    offset: u64,
+    timestamp_ms: i64,
+    cells: Vec<Option<Preview>>,
+}
+
+impl Row {
+    fn of(layout: &RecordLayout, view: &RecordView<'_>) -> Self {
+        let cells = layout.cells(view).map(|cell| cell.map(|bytes| Preview::of(&bytes, 0..0))).collect();
+        Self { partition: view.partition, offset: view.offset, timestamp_ms: view.record.timestamp_ms, cells }
+    }
+
+    fn html(&self, topic: &TopicName) -> Markup {
+        html! {
+            tr {
+                th scope="row" { a href=(paths::record(topic, self.partition, self.offset)) { (self.partition) "@" (self.offset) } }
+                td.when { (when(self.timestamp_ms)) }
+                @for cell in &self.cells {
+                    td.field { @match cell { Some(preview) => (preview.html()), None => span.muted { "null" } } }
+                }
             }
         }
     }
