@@ -224,8 +224,9 @@ impl KeyIndex {
             state.index_files.splice(first..end, [index_file]).filter(|index_file| index_file.offsets != offsets),
         );
         drop((state, files));
-        // Otherwise a power cut could keep the removals and lose the new name. A failure leaves them to the next start.
-        if !replaced.is_empty() && vfs.sync_directory(&self.shared.directory).is_ok() {
+        // Otherwise a power cut could lose the new name, and with it rows whose files are removed or whose records are only in the
+        // archive. A failure leaves the removals to the next start.
+        if vfs.sync_directory(&self.shared.directory).is_ok() {
             replaced.iter().for_each(|index_file| drop(vfs.remove_file(&path(&index_file.offsets))));
         }
         Ok(())

@@ -2,6 +2,7 @@ use std::{collections::BTreeSet, fs, ops::Range, path::Path, sync::Arc};
 
 use proptest::prelude::*;
 use quorate_cluster_config::ReplicaId;
+use quorate_faulty_vfs::{Disk, PowerCut};
 use quorate_log_engine::RealVfs;
 
 use crate::{Addition, Deleted, IndexFile, KeyIndex, KeyIndexes, Row, Search, index_file::BLOCK_BYTES, plan};
@@ -98,6 +99,15 @@ fn merges_remove_the_rows_of_trimmed_and_superseded_records() {
     assert_eq!(files(directory.path()), ["1-0-100.keys", "1-100-500.keys"].map(String::from).into());
     merge_all(&index, Deleted { log_start_offset: 500, clean_to: 0, survivors: None });
     assert_eq!(open(directory.path(), 1, 1).index_files(), [IndexFile { offsets: 0..500, rows: 0, misplaced: None }]);
+}
+
+#[test]
+fn a_flushed_file_survives_a_power_cut() {
+    let disk = Disk::default();
+    let open = || KeyIndex::open(KeyIndexes::new(disk.vfs(), "/keys".into(), 0), ReplicaId(1), 1, false).unwrap();
+    add(&open(), 0..100);
+    disk.power_cut(PowerCut::LoseAll);
+    assert_eq!(offsets_of(&open(), 7, 0..100, false).unwrap(), [7]);
 }
 
 #[test]
