@@ -47,13 +47,17 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
         check_partition(member, id, &query.key)?;
         let failed = |error| errors::of_lookup(id, &LookupError::Fetch(error));
         let timed_out = || too_slow(&replica, id, partitions, "the read of the key has timed out; try again");
-        // An index that is being built must not hold up the memory of other readers.
+        // An index that is being built, or a slow store, must not hold up the memory of other readers.
         if let Some(partitions) = partitions {
             match timeout_at(deadline, replica.index_keys_to(partitions, seen)).await {
                 Ok(indexed) => indexed.map_err(failed)?,
                 Err(_) => return Err(timed_out().await),
             }
             reject_misplaced(member, id, partitions).await?;
+        }
+        match timeout_at(deadline, replica.download_key(partitions, &query)).await {
+            Ok(downloaded) => downloaded.map_err(failed)?,
+            Err(_) => return Err(timed_out().await),
         }
         let mut claim = claim_for_fetch(&budget, bytes_max, until).await.ok_or_else(overloaded)?;
         let read = async {

@@ -1,6 +1,7 @@
 //! Topics that keep only their tail on disk.
 
 use quorate::ServeFrom;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
 
@@ -273,4 +274,51 @@ async fn an_event_store_reads_keys_from_the_archive_and_checks_conditions_withou
         let read = async || client.key(&topic, "a").read().await.map_err(|error| error.to_string());
         assert!(until("the history is read", WITHIN, read).await.records.iter().map(|record| record.offset).eq(0..100));
     }
+}
+
+/// Returns the number of objects and ranges that a node has downloaded.
+async fn downloads(node: &quorate_chaos_tests::harness::Node) -> u64 {
+    let mut stream = tokio::net::TcpStream::connect(node.http_address().unwrap()).await.unwrap();
+    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await.unwrap();
+    let mut metrics = String::new();
+    stream.read_to_string(&mut metrics).await.unwrap();
+    let count =
+        metrics.lines().find_map(|line| line.strip_prefix(r#"quorate_archive_requests_total{operation="get"} "#));
+    count.unwrap().parse::<f64>().unwrap() as u64
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_downloads_for_a_key_follow_its_events_and_a_new_replica_reads_them_all() {
+    let source = Source::with(4, &[], HOUR, &[]).await;
+    let (client, topic) = (&source.client, name(TOPIC));
+    let config = TopicConfig { partitions: 1, replication_factor: 1, segment_bytes: SEGMENT, ..TopicConfig::default() };
+    let options = TopicOptionChanges::new().tiered(None, Some(1)).index_keys().set("protected", true);
+    client.create_topic_with_options(&topic, config, options).await.unwrap();
+    // Each event has a chunk of its own.
+    for number in 0..40 {
+        for key in ["many"].into_iter().chain((number % 20 == 0).then_some("few")) {
+            client.key(&topic, key).append([Record::new("event", 1)]).await.unwrap();
+            fill(client, 0..1).await;
+        }
+    }
+    fill(client, 0..30).await;
+    wait_for_tail(client).await;
+    source.point(ArchiveRequest::Now).await;
+    let leader = async || client.topic(&topic).await.unwrap().partitions[0].leader;
+    let first = leader().await.unwrap();
+    let node = &source.cluster.nodes[first.0 as usize - 1];
+    for (key, events) in [("none", 0), ("few", 2), ("many", 40)] {
+        let before = downloads(node).await;
+        assert_eq!(client.key(&topic, key).read().await.unwrap().records.len() as u64, events);
+        // The header of its chunk, and its block.
+        let count = downloads(node).await - before;
+        assert!((events / 2..=2 * events).contains(&count), "{count} downloads for {events} events");
+    }
+
+    client.remove_node(first, None).await.unwrap();
+    let has_moved = async || leader().await.filter(|leader| *leader != first).ok_or(String::new());
+    until("a new replica leads", WITHIN, has_moved).await;
+    let history = client.key(&topic, "many").read().await.unwrap().records;
+    assert_eq!(history.len(), 40);
+    client.key(&topic, "many").append([Record::new("event", 1)]).if_last(Some(history[39].offset)).await.unwrap();
 }

@@ -6,7 +6,7 @@
 use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
-use futures::future::join_all;
+use futures::future::try_join_all;
 use quorate_key_index::{KeyHash, KeyIndex, Row, Search};
 use quorate_log_engine::{Frame, FrameKind};
 use quorate_record::retain_records;
@@ -28,9 +28,8 @@ const ROWS_PER_SEARCH: usize = 256;
 const READ_BYTES_MAX: usize = 16 << 20;
 const BATCH_BYTES_MIN: usize = 8 << 10;
 
-/// The number of archived batches that are downloaded together, and the number of such rounds in one read.
-const DOWNLOADS_AT_ONCE: usize = 16;
-const DOWNLOAD_ROUNDS_MAX: usize = 4;
+/// The number of archived batches that are downloaded for one read.
+const DOWNLOADS_MAX: usize = 16;
 /// The bytes per step of a read without an index.
 const SCAN_BYTES: usize = 1 << 20;
 
@@ -108,6 +107,38 @@ impl PartitionReplica {
         }
     }
 
+    /// Downloads the first archived batches of a query, so that the caller can wait for the store before it claims memory. A read
+    /// ends before any further batch that is not cached. `partitions` is the partition count, if the topic has an index.
+    ///
+    /// # Errors
+    /// If the archive or the index cannot be read.
+    pub async fn download_key(&self, partitions: Option<u32>, query: &KeyQuery) -> Result<(), FetchError> {
+        let mut attempts = self.attempts();
+        loop {
+            let committed = &attempts.committed;
+            let offsets = query.from.max(committed.log_start_offset)..committed.high_watermark;
+            if !self.is_only_archived(offsets.start) {
+                return Ok(());
+            }
+            let download = async {
+                let Some(partitions) = partitions else {
+                    return self.read_at(committed, offsets.start, 0).await.map(drop);
+                };
+                let view = &self.view_key(committed, partitions, &query.key).await?;
+                if query.only_last {
+                    return view.last(offsets, true).await.map(drop);
+                }
+                let rows = view.rows(offsets, false).await?;
+                let archived = rows.iter().take(DOWNLOADS_MAX).filter(|row| self.is_only_archived(row.offset));
+                try_join_all(archived.map(|row| async move { view.find(row.offset).await.map(drop) })).await.map(drop)
+            };
+            let downloaded = download.await;
+            if !attempts.should_retry(&downloaded) {
+                return downloaded;
+            }
+        }
+    }
+
     /// Reads committed records of a key without an index.
     ///
     /// # Errors
@@ -128,7 +159,8 @@ impl PartitionReplica {
         let step_bytes = SCAN_BYTES.min(query.bytes_max.max(BATCH_BYTES_MIN));
         while from < committed.high_watermark && !read.is_held_back && (first_open.is_none() || from < query.needed_to)
         {
-            if first_open.is_none() && (read_bytes >= READ_BYTES_MAX || read.size() >= query.bytes_max) {
+            let is_full = read_bytes >= READ_BYTES_MAX || read.size() >= query.bytes_max;
+            if first_open.is_none() && (is_full || read_bytes > 0 && self.needs_download(from)) {
                 return Ok(read);
             }
             let Fetched { mut frames, compacted, .. } = self.read_at(committed, from, step_bytes).await?;
@@ -229,24 +261,14 @@ impl KeyView<'_> {
             read.next_offset = single_to;
         }
         let (mut rows, mut read_bytes, mut size) = (Vec::<Row>::new().into_iter(), 0, read.size());
-        let (mut downloaded_to, mut rounds) = (0, 0);
         while read.next_offset < end && read_bytes < READ_BYTES_MAX && size < query.bytes_max {
             let Some(row) = rows.find(|row| row.offset >= read.next_offset) else {
                 rows = self.rows(read.next_offset..end, false).await?.into_iter();
                 read.next_offset = rows.as_slice().first().map_or(end, |first| first.offset);
                 continue;
             };
-            if row.offset >= downloaded_to && self.replica.is_only_archived(row.offset) {
-                if rounds == DOWNLOAD_ROUNDS_MAX {
-                    break;
-                }
-                let next = [&row].into_iter().chain(rows.as_slice()).take(DOWNLOADS_AT_ONCE);
-                let offsets: Vec<u64> =
-                    next.map(|row| row.offset).filter(|offset| self.replica.is_only_archived(*offset)).collect();
-                (downloaded_to, rounds) = (offsets.last().map_or(0, |last| last + 1), rounds + 1);
-                let downloads =
-                    join_all(offsets.into_iter().map(|offset| async move { self.find(offset).await.map(drop) }));
-                downloads.await.into_iter().next().transpose()?;
+            if read_bytes > 0 && self.replica.needs_download(row.offset) {
+                break;
             }
             read_bytes += BATCH_BYTES_MIN;
             read.next_offset = match self.find(row.offset).await? {

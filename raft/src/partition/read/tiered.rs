@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use futures::future::BoxFuture;
+use futures::{FutureExt, future::BoxFuture};
 use quorate_archive::{ArchiveError, Archives, Chunks, Owner, Reader, Seek, StoredChunk, Times};
 use quorate_cluster_config::{ClusterId, GroupId};
 use quorate_log_engine::{Frame, ReadStart, RecordTime, SegmentInfo, TimedRecord, record_timestamps};
@@ -61,6 +61,11 @@ impl PartitionReplica {
     /// Returns true if a retained offset has left this replica's disk.
     pub(in crate::partition) fn is_only_archived(&self, offset: u64) -> bool {
         self.is_released(Seek::Offset(offset))
+    }
+
+    /// Returns true if a read at `offset` would wait for the store. The download then begins.
+    pub(super) fn needs_download(&self, offset: u64) -> bool {
+        self.is_only_archived(offset) && self.read_released(Seek::Offset(offset), 0).now_or_never().is_none()
     }
 
     /// Returns the size of the chunks with the retained records that have left this replica's disk.
