@@ -13,10 +13,11 @@ for (const event of ["pointerdown", "keydown"]) {
   }, { once: true });
 }
 
-/** @param {string | undefined} url @returns {Promise<Blob>} */
+/** @param {string | undefined} url @returns {Promise<{ file: Blob, notJson: number }>} */
 async function download(url) {
   // With a byte-order mark, spreadsheets read the file as UTF-8.
   const parts = [new Blob(["\ufeff"])];
+  let notJson = 0;
   for (let bytes = 0, failures = 0; url; ) {
     const response = await fetch(url);
     failures = [429, 503].includes(response.status) ? failures + 1 : 0;
@@ -29,10 +30,11 @@ async function download(url) {
     parts.push(new Blob([parts.length > 1 ? text.slice(text.indexOf("\n") + 1) : text]));
     bytes += parts[parts.length - 1].size;
     if (bytes > BYTES_MAX) throw new Error("the file exceeds 512 MiB; narrow the search, or use quorate consume --format csv");
+    notJson += Number(response.headers.get("quorate-not-json"));
     status.textContent = `Page ${parts.length - 1}, ${Math.ceil(bytes / 1024)} KiB so far.`;
     url = response.headers.get("link")?.match(/<(.*)>/)?.[1];
   }
-  return new Blob(parts, { type: "text/csv" });
+  return { file: new Blob(parts, { type: "text/csv" }), notJson };
 }
 
 link?.addEventListener("click", async (event) => {
@@ -40,10 +42,11 @@ link?.addEventListener("click", async (event) => {
   if (link.ariaBusy === "true") return;
   link.ariaBusy = "true";
   try {
-    const href = URL.createObjectURL(await download(link.href));
+    const { file, notJson } = await download(link.href);
+    const href = URL.createObjectURL(file);
     Object.assign(document.createElement("a"), { href, download: link.dataset.file }).click();
     setTimeout(() => URL.revokeObjectURL(href), 60_000);
-    status.textContent = "The download is complete.";
+    status.textContent = `The download is complete.${notJson > 0 ? ` Values that are not JSON: ${notJson}.` : ""}`;
   } catch (error) {
     status.textContent = `Nothing was saved: ${error.message}`;
   }

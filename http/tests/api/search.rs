@@ -83,6 +83,8 @@ async fn the_console_filters_and_shows_the_current_value_of_a_key() {
         "{}",
         page.text()
     );
+    let later = api.get("/console/topics/logs/filter?where=value.n%3E3&not_json=2").await;
+    assert!(later.text().contains("Not JSON so far: 3 values"), "{}", later.text());
     assert_eq!(api.get("/console/topics/logs/filter?where=n").await.status, 400);
     api.post(&format!("{RECORDS}?key=k0&tombstone"), &[], "").await;
     assert!(api.get("/console/topics/logs?q=key:k0").await.text().contains("The key is deleted"));

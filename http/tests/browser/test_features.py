@@ -21,7 +21,7 @@ class Features(Case):
         cluster.local("start", "--detach", "--archive", cluster.directory.with_name("archive"))
         cluster.run("topic", "create", "events", "--index-keys", "--segment-size", "1MiB", "--local-size", "1MiB")
         events = ({"n": number, "user": {"name": "Zoë <b>"}, "note": "x" * 100} for number in range(RECORDS))
-        cluster.produce("events", [f"order-{event['n'] % 10_000}|{json.dumps(event)}" for event in events])
+        cluster.produce("events", ["order-0|not JSON"] + [f"order-{event['n'] % 10_000}|{json.dumps(event)}" for event in events])
         cluster.run("archive", "now")
         until(lambda: json.loads(cluster.ask("/v1/topics/events/storage"))[0]["archived_bytes"], "records leave the disk", 120)
 
@@ -32,6 +32,7 @@ class Features(Case):
             self.browser.press("Download CSV")
             file = Path(directory, "events.csv")
             until(file.exists, "the file is saved", 120)
+            self.browser.says("Values that are not JSON: 1.")
             rows = file.read_text(encoding="utf-8-sig").splitlines()
         self.assertTrue(rows == ["value.n,value.user.name", *(f'"{number}","Zoë <b>"' for number in range(1, RECORDS))], rows[:3])
 

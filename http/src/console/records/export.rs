@@ -105,15 +105,18 @@ async fn find(shared: &Shared, caller: &Caller, name: &TopicName, fields: &Field
         serde_json::to_writer(out, &Row::of(&layout, view)).map_err(std::io::Error::from)
     };
     let page = search(shared, &caller.client, &topic, None, (&uri, &query), (Box::new(write), ROWS_PER_PAGE)).await?;
-    let next = encoded(fields.iter().filter(|(name, _)| *name != "page").chain([("page", page.next_url.as_str())]));
+    // Pages without matches are skipped, so the count covers the earlier pages, too.
+    let not_json = page.matches.not_json.saturating_add(fields.get("not_json").parse().unwrap_or(0));
+    let so_far = not_json.to_string();
+    let form = fields.iter().filter(|(name, _)| !["page", "not_json"].contains(name));
+    let next = encoded(form.chain([("page", page.next_url.as_str()), ("not_json", &so_far)]));
     let rows = page.matches.parts.iter().flat_map(|part| serde_json::Deserializer::from_slice(part).into_iter::<Row>());
     let rows = rows.collect::<Result<Vec<_>, _>>().map_err(|error| Problem::internal(error.to_string()))?;
-    let not_json = page.matches.not_json;
     Ok(html! {
         section #matches {
             p #scanned role="status" {
-                "On this page, " (count(page.matches.scanned, "record")) " scanned and " strong { (number(page.matches.rows as u64)) " found" }
-                @if not_json > 0 { "; " (count(not_json, "value")) " not JSON" } ". "
+                "On this page, " (count(page.matches.scanned, "record")) " scanned and " strong { (number(page.matches.rows as u64)) " found" } ". "
+                @if not_json > 0 { "Not JSON so far: " (count(not_json, "value")) ". " }
                 @if page.left == 0 { "The search is complete." } @else { "Up to " (count(page.left, "record")) " left." }
             }
             nav.row aria-label="More records" {
