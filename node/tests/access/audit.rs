@@ -192,6 +192,8 @@ async fn a_trim_and_a_compaction_are_audited_although_their_client_cancels_them(
     let orders = TopicName::parse("orders").unwrap();
     client.create_topic(&orders, TopicConfig::default()).await.unwrap();
     client.append(&orders).records([Record::new("one cup", 0)]).await.unwrap();
+    client.compact(&orders).await.unwrap_err();
+    audit.wait_for(&[["anonymous", "topic.compact", "topic:orders", "refused"]]).await;
     client.alter_topic(&orders, &TopicAlteration::default().option("cleanup.policy", "compact,delete")).await.unwrap();
     client.compact(&orders).await.unwrap();
     // The leader accepts both, but cannot commit them. The client gives up long before its own timeout.

@@ -148,12 +148,17 @@ async fn administration_needs_cluster_permissions_and_is_audited() {
     }
     admin.wait_for_leaders("_quorate/audit").await;
     let request = fetch("_quorate/audit", [(0, 0)], Duration::ZERO);
-    let is_recorded = |(_, line): &(u64, String)| line.contains("topic.reassign") && line.contains(r#""user":"anna""#);
-    let recorded = async {
-        while !records(&admin.fetch(&request).await[0]).iter().any(is_recorded) {
-            sleep(Duration::from_millis(50)).await;
-        }
-    };
-    timeout(PATIENCE, recorded).await.unwrap();
+    let (rejected, _) = crate::topic_configs::create(&mut admin, "odd", &[("cleanup.policy", "never")]).await;
+    assert_eq!(rejected, ErrorCode::INVALID_CONFIG);
+    for parts in [&["topic.reassign", r#""user":"anna""#][..], &["topic.create", "topic:odd", r#""outcome":"refused""#]]
+    {
+        let is_recorded = |(_, line): &(u64, String)| parts.iter().all(|part| line.contains(part));
+        let recorded = async {
+            while !records(&admin.fetch(&request).await[0]).iter().any(is_recorded) {
+                sleep(Duration::from_millis(50)).await;
+            }
+        };
+        timeout(PATIENCE, recorded).await.unwrap();
+    }
     server.stop().await;
 }
