@@ -10,6 +10,7 @@ use quorate::{
     Address, ArchiveRequest, ErrorCode, OffsetQuery, Record, TopicAlteration, TopicConfig, TopicInfo, TopicName,
     TopicOptionChanges, TopicOptions, Transaction, partition_of_key,
 };
+use quorate_kafka_protocol::messages::ApiVersionsRequest;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::time::sleep;
 
@@ -201,10 +202,10 @@ async fn compare_topics(policy: &str) {
         assert_eq!(topic.config.retention_time.is_none(), keeps_history);
         assert_eq!(topic.config.retention_bytes.is_none(), keeps_history || options.is_compacted());
 
-        let (kafka, random) = (
-            Client::connect(&server.address).await,
-            StdRng::seed_from_u64(seed << 16 | combination << 8 | policy.len() as u64),
-        );
+        let mut kafka = Client::connect(&server.address).await;
+        // As real clients do. A node closes a connection that sends nothing in its first seconds.
+        kafka.call(3, &ApiVersionsRequest::default()).await;
+        let random = StdRng::seed_from_u64(seed << 16 | combination << 8 | policy.len() as u64);
         let mut run =
             Run { sdk: sdk.clone(), kafka, http: http.clone(), topic, options, logs: vec![Log::default(); 2], random };
         for _ in 0..steps {
