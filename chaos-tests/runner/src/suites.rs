@@ -120,7 +120,8 @@ pub(crate) fn build(only: Option<&str>) -> Result<Vec<Suite>> {
             return Err(format!("{name:?} is not a test suite; name one such as node/tests/kafka or node/src").into());
         };
         // With these two, dependencies have the features that they have in the whole workspace, and are not compiled again.
-        let selected = ["--package", "quorate-cli", "--package", "quorate-node", "--package", &package.name];
+        let programs = ["--package", "quorate-cli", "--package", "quorate-node", "--features", "quorate-node/default"];
+        let selected = [&programs[..], &["--package", &package.name]].concat();
         let mut arguments = [&["test", "--no-run"][..], &common, &selected].concat();
         for target in package.targets.iter().filter(|target| is_wanted(target)) {
             arguments.extend(target.required_features.iter().flat_map(|feature| ["--features", feature]));
