@@ -52,6 +52,9 @@ fn parse<T: DeserializeOwned>(line: &Bytes, now_ms: i64) -> Result<(Option<T>, P
             );
             return RecordJsonError { reason, column: None, is_syntax: !error.is_data() };
         }
+        // A value that is not valid JSON would be reported as one of the wrong type.
+        let syntax = error.is_data().then(|| serde_json::from_slice::<IgnoredAny>(line).err()).flatten();
+        let error = syntax.unwrap_or(error);
         let text = error.to_string();
         let reason = text.rsplit_once(" at line ").map_or(text.as_str(), |(reason, _)| reason).to_owned();
         RecordJsonError { reason, column: Some(error.column()), is_syntax: !error.is_data() }

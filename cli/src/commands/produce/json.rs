@@ -30,6 +30,7 @@ mod tests {
             ("hello", "expected one JSON object per line"),
             (r#"[{"value":"a"}]"#, "looks like a JSON array: convert it with `jq -c '.[]'`"),
             ("{", "`jq -c .`"),
+            (r#"{"value":{"n":NaN}}"#, "expected value (column 15)"),
             (r#"{"vaule":""}"#, "did you mean value?"),
             (r#"{"key":"a"}"#, "the record has no value"),
         ] {

@@ -60,7 +60,11 @@ impl Records {
                     parsed.partition.take_if(|_| self.places_by_key && parsed.record.key.is_some());
                     return Ok(Some(parsed));
                 }
-                Err(why) => return Err(self.invalid(&format!("{why}, correct the line or omit --format json"))),
+                Err(why) => {
+                    return Err(
+                        self.invalid(&format!("{why}, correct the line or omit --format json and --json-values"))
+                    );
+                }
             }
         }
         Ok(None)

@@ -25,13 +25,16 @@ impl Field {
     pub(super) fn parse(text: &str) -> Result<(Self, &str), String> {
         let (mut names, mut rest) = (Vec::new(), text);
         loop {
-            let (name, after) = match rest.trim_start().strip_prefix('"') {
-                Some(quoted) => quoted.split_once('"').ok_or("a quote is not closed")?,
+            let (name, after) = match rest.trim_start().chars().next().filter(|first| "\"'".contains(*first)) {
+                Some(quote) => rest.trim_start()[1..].split_once(quote).ok_or("a quote is not closed")?,
                 None => match rest
                     .split_at(rest.find(|found| ".[]".contains(found) || ENDS.contains(&found)).unwrap_or(rest.len()))
                 {
                     (name, _) if name.trim().is_empty() => {
                         return Err("a name is missing; use a field such as value.user.name".to_owned());
+                    }
+                    (name, after) if name.trim() == "*" || name.starts_with('-') && after.starts_with(']') => {
+                        return Err("wildcards and negative indexes are not supported; count elements from 0, or use a regular expression".to_owned());
                     }
                     (name, after) => (name.trim(), after),
                 },

@@ -27,6 +27,7 @@ const OPERATORS: [(&str, &[Ordering]); 8] = [
     ("<", &[Less]),
     (">", &[Greater]),
 ];
+const QUOTES: [(char, char); 4] = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’')];
 
 /// A filter whose parts must all match. The default one accepts every record.
 #[derive(Clone, Debug, Default)]
@@ -107,6 +108,14 @@ fn positions(hir: &Hir) -> usize {
     }
 }
 
+/// Returns true if an operand goes on with another condition, which would be compared as text.
+fn has_condition(operand: &str) -> bool {
+    let is_operator = |text: &str| OPERATORS.iter().any(|(operator, _)| text.starts_with(operator));
+    let is_condition = |text| Field::parse(text).is_ok_and(|(_, rest)| is_operator(rest));
+    let has_word = [" and ", " or ", "&&", "||"].iter().any(|word| operand.to_lowercase().contains(word));
+    has_word && operand.contains(['=', '<', '>']) || operand.split([',', ';', '&', '|', ' ']).skip(1).any(is_condition)
+}
+
 #[derive(Clone, Debug)]
 struct Condition {
     field: Field,
@@ -126,26 +135,31 @@ impl Condition {
             OPERATORS.iter().find_map(|(operator, orders)| Some((*orders, rest.strip_prefix(operator)?.trim())));
         let (orders, operand) =
             operator.ok_or("it needs =, !=, <, <=, > or >=, as in 'value.size>100'; a shell needs the quotes")?;
-        let within = |(open, close): (char, char)| operand.strip_prefix(open)?.strip_suffix(close);
-        let quoted = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’')].into_iter().find_map(within);
-        let is_joined = [" and ", " or ", "&&", "||"].iter().any(|word| operand.to_lowercase().contains(word))
-            && operand.contains(['=', '<', '>']);
-        if quoted.is_none()
-            && (is_joined
-                || operand.starts_with(['=', '>', '~'])
-                || operand.strip_prefix('<').and_then(Number::parse).is_some())
-        {
+        let close = QUOTES.into_iter().find_map(|(open, close)| operand.starts_with(open).then_some(close));
+        let quoted = close.and_then(|close| operand[operand.ceil_char_boundary(1)..].strip_suffix(close));
+        let has_more = match quoted.zip(close) {
+            Some((inner, close)) => inner.split_once(close).is_some_and(|(_, rest)| has_condition(rest)),
+            None => {
+                has_condition(operand)
+                    || operand.starts_with(['=', '>', '~'])
+                    || operand.strip_prefix('<').and_then(Number::parse).is_some()
+            }
+        };
+        if has_more {
             return Err(
-                "it has more than one operator; give each condition separately, or put the text in double quotes"
-                    .to_owned(),
+                "it has more than one operator; give each condition separately, or put the text in quotes".to_owned()
             );
         }
+        if close.is_some() && quoted.is_none() {
+            return Err("a quote is not closed; put text that begins with a quote in other quotes".to_owned());
+        }
         let text = quoted.unwrap_or(operand).to_owned();
+        let is_ordering = orders.contains(&Less) != orders.contains(&Greater);
         match Number::parse(operand) {
             None if field == Field::Timestamp => {
                 Err("a timestamp is a number of milliseconds; select dates by position".to_owned())
             }
-            None if orders.contains(&Less) != orders.contains(&Greater)
+            None if (is_ordering || matches!(field, Field::Member(_)) && operand.contains(','))
                 && Number::parse(&operand.replace([',', '_', ' ', '\u{a0}'], "")).is_some() =>
             {
                 Err("write a number without separators, as in 1000.5, or put text in double quotes".to_owned())
@@ -170,6 +184,10 @@ impl Condition {
         match number.map(|number| Some(Number::parse(str::from_utf8(found).ok()?)?.compare(number))) {
             Some(Some(order)) => self.orders.contains(&order),
             Some(None) if !is_equality => false,
+            // True is true, as Python and spreadsheets write it.
+            _ if !is_text && is_equality && found.eq_ignore_ascii_case(self.text.as_bytes()) => {
+                self.orders.contains(&Equal)
+            }
             _ => (is_text || is_equality) && self.orders.contains(&found.cmp(self.text.as_bytes())),
         }
     }

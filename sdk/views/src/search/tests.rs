@@ -21,8 +21,8 @@ fn written(layout: &RecordLayout, record: &Record) -> [String; 2] {
 
 #[test]
 fn conditions_compare_numbers_exactly_and_text_as_text() {
-    let matching = r#"value.user.name=Zoë| value.user.name == "Zoë" |value.user.name=“Zoë”|value.user.name!=7|value.id>123456789012345678901234567890|value.price=-25e-1|value.price<-2.4|value.price>-10|value.price<0|value."a.b"[1].c=true|value["a.b"].0>=1.0|value.day>2026-01|value.none=null|value.none!=0|key=007|key<10|key>.05|header.x.host=web 1|timestamp<10"#;
-    let others = r#"value.id=123456789012345678901234567890|value.missing!=1|value.id.part=1|value.day>0|value.none>2026-01|value.none<1|key=7|key>"1"|header.x.host=a|header.y!=a|value."a.b".2=1"#;
+    let matching = r#"value.user.name=Zoë| value.user.name == "Zoë" |value.user.name=“Zoë”|value.user.name!=7|value.id>123456789012345678901234567890|value.price=-25e-1|value.price<-2.4|value.price>-10|value.price<0|value."a.b"[1].c=true|value["a.b"].0>=1.0|value['a.b'][1].c=True|value.sum!="a or key=1"|value.sum!=a,b=1|value.day>2026-01|value.none=null|value.none!=0|key=007|key<10|key>.05|header.x.host=web 1|timestamp<10"#;
+    let others = r#"value.id=123456789012345678901234567890|value.missing!=1|value.id.part=1|value.day>0|value.none>2026-01|value.none<1|key=7|value."a.b"[1].c!=TRUE|value.user.name=zoë|key>"1"|header.x.host=a|header.y!=a|value."a.b".2=1"#;
     for (conditions, expected) in [(matching, Match::Yes), (others, Match::No)] {
         for condition in conditions.split('|') {
             assert_eq!(RecordFilter::new(None, &[condition]).unwrap().check(&record()), expected, "{condition}");
@@ -47,6 +47,15 @@ fn invalid_and_oversized_filters_are_rejected_in_one_line() {
         (condition("user.name=a"), "value.user.name"),
         (condition("value.n=>5"), "more than one"),
         (condition("key=1 AND value.b=2"), "more than one"),
+        (condition(r#"key="a" or key="b""#), "more than one"),
+        (condition("key='a',value.b='c'"), "more than one"),
+        (condition("key=a&header.b=c"), "more than one"),
+        (condition("key=a value.b>2"), "more than one"),
+        (condition("key=“a"), "not closed"),
+        (condition("key='"), "not closed"),
+        (condition("value.tags[*]=a"), "wildcards"),
+        (condition("value.tags[-1]=a"), "negative"),
+        (condition("value.n=1,000"), "without separators"),
         (condition("value.n>1,000"), "without separators"),
         (condition("value.size"), "needs ="),
         (condition("value..a=\n"), "name is missing"),
