@@ -55,6 +55,18 @@ fn whole_records_are_copied_filtered_and_transformed() {
     assert!(failure(&local, 2, "pipe in in --group third").contains("must differ"));
 }
 
+#[test]
+fn a_group_whose_unread_records_are_all_deleted_is_told() {
+    let local = start("1", "k:a\nk:b\nk:c");
+    text(&local, "consume in --group app --count 1");
+    text(&local, "topic trim in --partition 0 --before 3 --yes");
+    let errors = ["pipe in out --group app", "consume in --group app"].map(|command| failure(&local, 1, command));
+    assert!(errors.iter().all(|error| error.contains("offset 1: the records before 3 were deleted")), "{errors:?}");
+    let reset = crate::support::recommended(&errors[0], "group reset");
+    text(&local, &format!("{} --yes", reset.trim_start_matches("quorate ")));
+    assert_eq!(json(&local, "pipe in out --group app")["records_read"], 0);
+}
+
 /// `QUORATE_PIPE_KILLS` selects a longer run, and is its seed.
 #[test]
 fn each_result_is_written_once_while_pipes_commands_and_nodes_are_killed() {

@@ -11,12 +11,18 @@ use crate::error::{Failure, warn_of_incomplete};
 /// The margin between the clocks of a group's coordinator and a partition's leader.
 const CLOCK_SKEW_MS: i64 = 500;
 
-/// Fails if the group would skip future records of the topic, and warns if it skips some that have arrived since its commit.
+/// Fails if the group would skip future records of the topic, or if all its unread records of a partition were deleted. Warns if it
+/// skips some that have arrived since its commit.
 pub(crate) async fn check(client: &Client, group: &Name, topic: &TopicInfo) -> Result<(), Failure> {
     let (name, mut committed) = (&topic.name, committed_offsets(client, group).await?);
     committed.retain(|(id, _)| id.topic == topic.id);
     let checks = stream::iter(committed).map(|(id, CommittedOffset { offset, committed_at_ms })| async move {
         let (partition, end) = (id.index, client.end_offset(id, Isolation::Uncommitted).await?);
+        // No member would read an empty partition, and notice it.
+        if offset < end && client.offset(name, partition, OffsetQuery::First).await? >= end {
+            let why = format!("cannot read partition {partition} of topic {name} at offset {offset}: the records before {end} were deleted");
+            return Err(Failure::message(with_remedy(&why, group, name, partition, end)));
+        }
         let first_after = |ms| client.offset(name, partition, OffsetQuery::AtTime { ms });
         if offset <= end && offset <= first_after(committed_at_ms.saturating_add(CLOCK_SKEW_MS)).await.unwrap_or(end) {
             return Ok(());
@@ -47,9 +53,10 @@ pub(crate) fn explain(error: Error, member: &GroupConsumer, group: &Name, topic:
         ),
         _ => return error.into(),
     };
+    Failure::Explained(Box::new(error), with_remedy(&why, group, topic, partition, to))
+}
+
+fn with_remedy(why: &str, group: &Name, topic: &TopicName, partition: u32, to: u64) -> String {
     let group = last_argument(group);
-    let message = format!(
-        "{why}; to skip them, run `quorate group reset --topic {topic} --partition {partition} --to {to} {group}`"
-    );
-    Failure::Explained(Box::new(error), message)
+    format!("{why}; to skip them, run `quorate group reset --topic {topic} --partition {partition} --to {to} {group}`")
 }
