@@ -289,8 +289,8 @@ async fn downloads(node: &quorate_chaos_tests::harness::Node) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_downloads_for_a_key_follow_its_events_and_a_new_replica_reads_them_all() {
-    let source = Source::with(4, &[], HOUR, &[]).await;
-    let (client, topic) = (&source.client, name(TOPIC));
+    let mut source = Source::with(4, &[], HOUR, &[]).await;
+    let (client, topic) = (&source.client.clone(), name(TOPIC));
     let config = TopicConfig { partitions: 1, replication_factor: 1, segment_bytes: SEGMENT, ..TopicConfig::default() };
     let options = TopicOptionChanges::new().tiered(None, Some(1)).index_keys().set("protected", true);
     client.create_topic_with_options(&topic, config, options).await.unwrap();
@@ -302,11 +302,18 @@ async fn the_downloads_for_a_key_follow_its_events_and_a_new_replica_reads_them_
         }
     }
     fill(client, 0..30).await;
-    wait_for_tail(client).await;
+    let id = PartitionId { topic: client.topic(&topic).await.unwrap().id, index: 0 };
+    let is_archived =
+        async || (client.tiers(id).await.unwrap().local_start_offset > 82).then_some(()).ok_or(String::new());
+    until("all events have left the disk", WITHIN, is_archived).await;
     source.point(ArchiveRequest::Now).await;
     let leader = async || client.topic(&topic).await.unwrap().partitions[0].leader;
     let first = leader().await.unwrap();
-    let node = &source.cluster.nodes[first.0 as usize - 1];
+    // A restart empties the cache.
+    let node = &mut source.cluster.nodes[first.0 as usize - 1];
+    node.stop().await;
+    node.start();
+    client.key(&topic, "none").read().await.unwrap();
     for (key, events) in [("none", 0), ("few", 2), ("many", 40)] {
         let before = downloads(node).await;
         assert_eq!(client.key(&topic, key).read().await.unwrap().records.len() as u64, events);
