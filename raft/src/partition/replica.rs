@@ -16,7 +16,7 @@ use super::{
     PartitionMachine, PartitionRecovery,
     compaction::CleanerState,
     expiry::Departures,
-    key_index::Turns,
+    key_index::{IndexHold, Turns},
     read::{Archived, RunTables},
     retention::{FirstTimes, RebuiltCheckpoint, SegmentSpans},
     transactions::{Enlisted, Enlistments},
@@ -187,6 +187,7 @@ pub struct PartitionReplica {
     pub(super) key_index: tokio::sync::Mutex<Option<Arc<KeyIndex>>>,
     /// Held while records are indexed, so that no two tasks read the same ones.
     pub(super) indexing: tokio::sync::Mutex<()>,
+    pub(super) index_hold: IndexHold,
     pub(super) turns: Arc<Turns>,
     pub(super) archived: Archived,
     pub(super) replay_pauses: Mutex<Vec<super::read::ReplayPause>>,
@@ -222,6 +223,7 @@ impl PartitionReplica {
         let (clock, cold_reads) = (environment.clock.clone(), environment.cold_reads.clone());
         let (queue, departures, first_times) = (Queue::default(), Departures::default(), Mutex::default());
         let (segment_spans, cleaner, rebuilt_checkpoint, enlistments, key_index, indexing, turns) = Default::default();
+        let index_hold = IndexHold::new(raft.store().log().end_offset() > 0);
         Ok(Self {
             raft,
             machine,
@@ -240,6 +242,7 @@ impl PartitionReplica {
             run_tables: RunTables::default(),
             last_gap: Mutex::default(),
             indexing,
+            index_hold,
             turns,
             archived: Archived::new(environment),
             replay_pauses: Mutex::default(),

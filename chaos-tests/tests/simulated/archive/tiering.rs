@@ -317,12 +317,12 @@ async fn the_downloads_for_a_key_follow_its_events_and_a_new_replica_reads_them_
     for (key, events) in [("none", 0), ("few", 2), ("many", 40)] {
         let before = downloads(node).await;
         assert_eq!(client.key(&topic, key).read().await.unwrap().records.len() as u64, events);
-        // The header of its chunk, and its block.
+        // The header of its chunk, and its block. The backup adds a few.
         let count = downloads(node).await - before;
-        assert!((events / 2..=2 * events).contains(&count), "{count} downloads for {events} events");
+        assert!((events..=2 * events + 8).contains(&count), "{count} downloads for {events} events");
     }
 
-    client.remove_node(first, None).await.unwrap();
+    client.remove_node(first, Some(quorate::Departure::Serving)).await.unwrap();
     let has_moved = async || leader().await.filter(|leader| *leader != first).ok_or(String::new());
     until("a new replica leads", WITHIN, has_moved).await;
     let history = client.key(&topic, "many").read().await.unwrap().records;

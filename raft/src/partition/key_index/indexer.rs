@@ -60,11 +60,13 @@ impl PartitionReplica {
             false => end,
         };
         for _ in 0..STEPS_PER_ROUND {
-            // After a restart, the rows in memory would have to be built from the archive.
-            let needs_archive = self.is_only_archived(index.files_end().max(self.log_start_offset()));
-            let flushed_to = if needs_archive && !self.is_only_archived(index.end()) { index.end() } else { 0 };
+            let flushed_to = Some(self.leaving_before(index.files_end())).filter(|to| *to <= index.end()).unwrap_or(0);
             if index.is_filled_to(2) || index.files_end() < flushed_to {
                 self.flush(&index, flushed_to).await?;
+            }
+            // An index that is built from the archive may need hours.
+            if !self.is_only_archived(index.end().max(self.log_start_offset())) {
+                self.index_hold.renew(index.files_end());
             }
             if index.end() >= end {
                 return Ok(false);
@@ -72,6 +74,16 @@ impl PartitionReplica {
             self.index_step(&index, end).await?;
         }
         Ok(true)
+    }
+
+    /// Returns the offset before which the segments of a tiered topic may leave the disk, unless no record from `from` on may.
+    fn leaving_before(&self, from: u64) -> u64 {
+        let released = self.machine.inspect(|committed| committed.chain.released_end());
+        if released.offset <= from {
+            return 0;
+        }
+        let segments = self.raft.store().log().segments();
+        segments.iter().rfind(|segment| segment.base_index <= released.index).map_or(0, |segment| segment.base_offset)
     }
 
     /// Releases the key index, and leaves its files to [`KeyIndexes::remove_unwanted`](quorate_key_index::KeyIndexes::remove_unwanted).

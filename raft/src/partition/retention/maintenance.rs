@@ -49,8 +49,10 @@ impl PartitionReplica {
         let start = log.start().index;
         let may_start_at = committed.may_start_at();
         let (held, released) = (self.held_start_max(), committed.chain.released_end().index);
-        segments.retain(|segment| {
-            segment.base_index <= released || segment.base_index <= held.0 && segment.base_offset <= held.1
+        let indexed = self.index_hold.start_max().max(committed.log_start_offset);
+        segments.retain(|segment| match segment.base_index <= released {
+            true => segment.base_offset <= indexed,
+            false => segment.base_index <= held.0 && segment.base_offset <= held.1,
         });
         let newest = segments.iter().rfind(|segment| {
             let kept = segment.checkpointed && segment.durable && segment.base_index > start;
