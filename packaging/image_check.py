@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the image as `docker run` in docs/install.md does. It becomes healthy, takes a record from curl, and has it after a restart.
+"""Runs the image as `docker run` in docs/operations/install.md does. It becomes healthy, takes a record from curl, and has it after a restart.
 
     packaging/image_check.py IMAGE_ARCHIVE
 """

@@ -2,7 +2,7 @@
 
 .PHONY: release packaging installed from-git
 
-# docs/install.md describes the artifacts. Build on Debian 12: binaries built there also run on older systems.
+# docs/operations/install.md describes the artifacts. Build on Debian 12: binaries built there also run on older systems.
 release: rocksdb-release
 	@packaging/release.sh "$(TARGET)"
 

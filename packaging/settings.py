@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Makes the settings file of the packages and its manual page from the table in docs/configuration.md.
+"""Makes the settings file of the packages and its manual page from the table in docs/reference/configuration.md.
 
     packaging/settings.py toml DOCS/configuration.md    node.toml: all settings with their defaults, as comments
     packaging/settings.py man DOCS/configuration.md     quorate-node.toml(5)

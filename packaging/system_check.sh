@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the Debian packages and the archive on fresh Debian 12 systems that have booted, and uses them there as docs/install.md says.
+# Installs the Debian packages and the archive on fresh Debian 12 systems that have booted, and uses them there as docs/operations/install.md says.
 #
 #   packaging/system_check.sh DIST_DIR CACHE_DIR
 #
@@ -18,7 +18,7 @@ scripts=$(realpath "$(dirname "$0")/system")
 work=$(mktemp -d)
 trap 'umount --quiet "$work"/*/root || true; rm -rf "$work"' EXIT
 # The very commands of the page.
-sed -n '/^To install it as a service/,/^Then /s/^# //p' "$scripts/../../docs/install.md" >"$work/as_service.sh"
+sed -n '/^To install it as a service/,/^Then /s/^# //p' "$scripts/../../docs/operations/install.md" >"$work/as_service.sh"
 
 # machine NAME: boots a fresh system that runs system/NAME.sh, or what is before the "-" of NAME. Returns when it is off.
 machine() {

@@ -20,9 +20,9 @@ install -m 755 "$programs/quorate" "$programs/quorate-node" "$tree/bin/"
 # The page of the program has this name, too. That of the group of commands only lists them.
 rm "$tree/share/man/man1/quorate-node.1"
 "$tree/bin/quorate-node" man "$tree/share/man/man8"
-packaging/settings.py man docs/configuration.md >"$tree/share/man/man5/quorate-node.toml.5"
+packaging/settings.py man docs/reference/configuration.md >"$tree/share/man/man5/quorate-node.toml.5"
 
-packaging/settings.py toml docs/configuration.md >"$tree/etc/quorate/node.toml"
+packaging/settings.py toml docs/reference/configuration.md >"$tree/etc/quorate/node.toml"
 # The package takes the unit as it is. That of the archive leaves the path to systemd, which looks in /usr/local/bin first.
 sed 's,^ExecStart=/usr/bin/,ExecStart=,' packaging/linux/quorate-node.service >"$tree/lib/systemd/system/quorate-node.service"
 install -m 644 packaging/linux/quorate-node.sysusers "$tree/lib/sysusers.d/quorate-node.conf"

@@ -348,7 +348,7 @@ fn the_modules_of_the_node_have_no_import_cycle() {
     }
 }
 
-/// `docs/operating.md` names this target, which is not the module path of the crate.
+/// `docs/operations/operating.md` names this target, which is not the module path of the crate.
 #[test]
 fn the_kafka_layer_logs_to_its_documented_target() {
     let kafka = sources().into_iter().filter(|(path, _)| path.starts_with(root().join("node/kafka")));

@@ -1,4 +1,4 @@
-//! Generates `docs/cli.md` from the help of all commands. `make expectations` writes the file.
+//! Generates `docs/reference/cli.md` from the help of all commands. `make expectations` writes the file.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -39,6 +39,6 @@ fn the_reference_says_what_the_commands_say() {
             .to_owned();
     write(&mut text, &mut command, "quorate");
     assert!(text.matches("\n## ").count() > 40, "{text}");
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/cli.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/cli.md");
     snapbox::assert_data_eq!(text, snapbox::Data::read_from(&path, None).raw());
 }

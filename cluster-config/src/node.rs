@@ -124,7 +124,7 @@ pub struct NodeConfig {
     /// configuration file, each is a `[[listeners]]` table with `name`, `listen` and `advertise`. A client receives the
     /// advertised addresses of the listener that it connected to. With `stream=shop`, Kafka clients on that listener
     /// see only the topics of the stream `shop`, and `shop/orders` appears as `orders`. See [Kafka
-    /// clients](kafka.md#listeners). At most 16.
+    /// clients](../guides/kafka.md#listeners). At most 16.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "listeners_text::deserialize")]
     pub listeners: Vec<ListenerConfig>,
     /// The Raft timeouts, and the rate at which lagging replicas catch up.

@@ -1,5 +1,5 @@
-//! Checks that `docs/configuration.md` matches the documentation and defaults of the settings types, and
-//! `docs/topic-options.md` the table of topic options. `make expectations` regenerates both.
+//! Checks that `docs/reference/configuration.md` matches the documentation and defaults of the settings types, and
+//! `docs/reference/topic-options.md` the table of topic options. `make expectations` regenerates both.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -84,7 +84,7 @@ fn reference() -> String {
 
 #[test]
 fn the_reference_says_what_the_types_say() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/configuration.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/configuration.md");
     let reference = reference();
     assert!(reference.lines().count() > 25, "{reference}");
     snapbox::assert_data_eq!(reference, snapbox::Data::read_from(&path, None).raw());
@@ -93,7 +93,7 @@ fn the_reference_says_what_the_types_say() {
 #[test]
 fn the_reference_of_topic_options_ends_with_their_table() {
     const HEADER: &str = "| option | class | default | values | description |\n|---|---|---|---|---|\n";
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/topic-options.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/topic-options.md");
     let mut page = fs::read_to_string(&path).unwrap().split_once(HEADER).unwrap().0.to_owned() + HEADER;
     for option in TOPIC_OPTIONS {
         let default = option.default.filter(|value| !value.is_empty()).map(|value| format!("`{value}`"));

@@ -1,4 +1,4 @@
-//! Tests that `docs/metrics.md` and `docs/errors.md` match the code. `make expectations` regenerates both.
+//! Tests that `docs/reference/metrics.md` and `docs/reference/errors.md` match the code. `make expectations` regenerates both.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -20,7 +20,7 @@ fn the_metrics_reference_matches_the_catalog() {
     let mut page = format!(
         "# Metrics\n\n{GENERATED}\n\nEach node serves its metrics at `/metrics` on its HTTP port, in the OpenMetrics text format, or in the \
          Prometheus text format 0.0.4\nif the `Accept` header prefers `text/plain`. \
-         [Monitoring](operating.md#monitoring) describes\nalerts and dashboards. Counters restart at zero with the process. A metric with \
+         [Monitoring](../operations/operating.md#monitoring) describes\nalerts and dashboards. Counters restart at zero with the process. A metric with \
          labels appears once it has a series. A node exports at most\n{SERIES_MAX} series for topics and consumer groups.\n"
     );
     for (section, metrics) in SECTIONS {
@@ -36,7 +36,7 @@ fn the_metrics_reference_matches_the_catalog() {
             writeln!(page, "| `quorate_{name}{suffix}` | {kind} | {labels} | {help} |").unwrap();
         }
     }
-    snapbox::assert_data_eq!(page, snapbox::Data::read_from(&path("docs/metrics.md"), None).raw());
+    snapbox::assert_data_eq!(page, snapbox::Data::read_from(&path("docs/reference/metrics.md"), None).raw());
 }
 
 /// Returns the doc comment of a variant.
@@ -76,6 +76,6 @@ fn the_error_reference_matches_the_codes() {
     for (status, kind, description) in quorate_http::HTTP_ONLY_PROBLEMS {
         writeln!(page, "| {} | `{kind}` | {description} |", status.as_u16()).unwrap();
     }
-    page += "\n## Exit codes\n\nSee [CLI conventions](getting-started.md#cli-conventions).\n";
-    snapbox::assert_data_eq!(page, snapbox::Data::read_from(&path("docs/errors.md"), None).raw());
+    page += "\n## Exit codes\n\nSee [CLI conventions](../getting-started.md#cli-conventions).\n";
+    snapbox::assert_data_eq!(page, snapbox::Data::read_from(&path("docs/reference/errors.md"), None).raw());
 }

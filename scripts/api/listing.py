@@ -11,7 +11,7 @@ from signatures import Formatter
 
 Fact = tuple[str, str]
 
-# The crates that docs/guarantees.md covers.
+# The crates that docs/reference/guarantees.md covers.
 CRATES = ["quorate", "quorate_cluster_config", "quorate_protocol", "quorate_views", "quorate_testing", "quorate_cookbook", "quorate_node"]
 # A type of these crates is listed even if only a signature exposes it. Other unexported types are the node's internals.
 FOLLOWED = {*CRATES, "quorate_record"}

@@ -1,4 +1,4 @@
-"""Runs the S3 settings and the `quorate-node` commands of docs/backup.md on secure clusters. Only placeholders are replaced."""
+"""Runs the S3 settings and the `quorate-node` commands of docs/operations/backup.md on secure clusters. Only placeholders are replaced."""
 
 import json
 import os
@@ -11,7 +11,7 @@ from pathlib import Path
 
 from archive_tools import HOST, expect, free_ports, run, until
 
-MANUAL = (Path(__file__).resolve().parents[3] / "docs/backup.md").read_text()
+MANUAL = (Path(__file__).resolve().parents[3] / "docs/operations/backup.md").read_text()
 PASSWORD = "only for tests"
 
 

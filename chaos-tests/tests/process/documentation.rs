@@ -101,7 +101,9 @@ fn commands(page: &Path) -> String {
 }
 
 fn pages(project: &Path) -> Vec<PathBuf> {
-    let docs = fs::read_dir(project.join("docs")).unwrap().map(|entry| entry.unwrap().path());
+    let sections = ["docs", "docs/guides", "docs/operations", "docs/reference"];
+    let docs = sections.iter().flat_map(|section| fs::read_dir(project.join(section)).unwrap());
+    let docs = docs.map(|entry| entry.unwrap().path());
     let mut pages: Vec<_> = docs.filter(|path| path.extension().is_some_and(|end| end == "md")).collect();
     pages.sort();
     pages.insert(0, project.join("README.md"));
@@ -126,7 +128,7 @@ async fn run(project: &Path, page: &Path, commands: &str) -> Vec<String> {
     fs::create_dir(at("target")).unwrap();
     symlink(binary("quorate").parent().unwrap(), at("target/debug")).unwrap();
     // The README itself shows how to find the programs. The other pages assume that they are in the path.
-    let path = if page.ends_with("README.md") { "" } else { "export PATH=$PWD/target/debug:$PATH\n" };
+    let path = if page == project.join("README.md") { "" } else { "export PATH=$PWD/target/debug:$PATH\n" };
     fs::write(at("page.sh"), [PRELUDE, path, commands].concat()).unwrap();
     let _nodes = [Nodes(at("state/quorate/local")), Nodes(at("restored"))];
     // Peer ports are 100 above the client ports, HTTP ports 200.

@@ -11,7 +11,7 @@ use crate::{Address, bounds, moment, text::size};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ArchiveConfig {
-    /// The location of [backups](backup.md): `s3://BUCKET/PATH`, or the absolute path of a directory. All nodes must reach
+    /// The location of [backups](../operations/backup.md): `s3://BUCKET/PATH`, or the absolute path of a directory. All nodes must reach
     /// the same files through it, for example on a network file system. Default: none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
@@ -23,7 +23,7 @@ pub struct ArchiveConfig {
     /// The PEM file with the CA of the endpoint. Default: the CAs of the system.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ca_file: Option<PathBuf>,
-    /// The [source of the credentials](backup.md#s3) for a bucket: `file:PATH`, `env`, `web-identity` or `instance`. There is
+    /// The [source of the credentials](../operations/backup.md#s3) for a bucket: `file:PATH`, `env`, `web-identity` or `instance`. There is
     /// no default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials: Option<String>,

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the promises of docs/http.md on real processes, each on a cluster of its own.
+"""Checks the promises of docs/guides/http.md on real processes, each on a cluster of its own.
 
     run.py BIN_DIR [CHECK...]        BIN_DIR has quorate and quorate-node; BASE_PORT moves the ports
 

@@ -1,4 +1,4 @@
-//! The definitions of all metrics. `docs/metrics.md` is generated from them.
+//! The definitions of all metrics. `docs/reference/metrics.md` is generated from them.
 //!
 //! Names and labels are a compatibility promise. The alerts and the dashboard in `packaging/monitoring/` use them.
 

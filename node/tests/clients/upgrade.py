@@ -1,4 +1,4 @@
-"""A cluster of a released build is upgraded and closed under load, by the steps of docs/security.md."""
+"""A cluster of a released build is upgraded and closed under load, by the steps of docs/operations/security.md."""
 
 import os
 import subprocess

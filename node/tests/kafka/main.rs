@@ -1,4 +1,4 @@
-//! The Kafka protocol on the client port, tested with a client built on the codec. `docs/kafka.md` lists the real
+//! The Kafka protocol on the client port, tested with a client built on the codec. `docs/guides/kafka.md` lists the real
 //! clients.
 
 #![expect(clippy::unwrap_used, reason = "tests")]

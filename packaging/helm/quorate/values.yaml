@@ -37,7 +37,7 @@ resources:
   limits:
     memory: 2Gi
 
-# The bucket for backups and tiered topics; see docs/backup.md. `quorate archive enable` then starts the backup. For a
+# The bucket for backups and tiered topics; see docs/operations/backup.md. `quorate archive enable` then starts the backup. For a
 # directory, give its path and mount a ReadWriteMany volume with extraVolumes. Further archive.* keys go into settings.
 archive:
   url: "" # for example s3://logs/prod
@@ -48,7 +48,7 @@ archive:
   restoreFrom: ""
 serviceAccountName: ""
 
-# Node settings, as in docs/configuration.md: `log.writer_threads: 4`.
+# Node settings, as in docs/reference/configuration.md: `log.writer_threads: 4`.
 settings: {}
 # Additional volumes of the pods, such as a Secret with the files for tls.cert, tls.key and tls.client_ca.
 extraVolumes: []

@@ -38,14 +38,14 @@ pub use tour::{addresses, tour};
 #[doc = include_str!("../../../README.md")]
 pub struct Readme;
 
-/// Compiles the code examples in `docs/sdk.md`.
+/// Compiles the code examples in `docs/guides/sdk.md`.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/sdk.md")]
+#[doc = include_str!("../../../docs/guides/sdk.md")]
 pub struct SdkPage;
 
-/// Compiles the code examples in `docs/event-sourcing.md`.
+/// Compiles the code examples in `docs/guides/event-sourcing.md`.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/event-sourcing.md")]
+#[doc = include_str!("../../../docs/guides/event-sourcing.md")]
 pub struct EventSourcingPage;
 
 /// Runs the code examples in the SDK tour, each with its own cluster, which the SDK crate cannot start.

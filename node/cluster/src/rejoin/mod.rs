@@ -108,7 +108,7 @@ impl Rejoiner {
             if why != reported {
                 tracing::warn!(
                     why,
-                    "waiting to rejoin the cluster; no data has been changed; do not stop other nodes meanwhile; to replace this node by hand, see docs/operating.md"
+                    "waiting to rejoin the cluster; no data has been changed; do not stop other nodes meanwhile; to replace this node by hand, see docs/operations/operating.md"
                 );
                 report_progress(format_args!("waiting to rejoin the cluster: {why}"));
                 reported = why;

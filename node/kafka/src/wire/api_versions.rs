@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn the_documentation_lists_the_supported_apis() {
-        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/kafka.md")).unwrap();
+        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guides/kafka.md")).unwrap();
         let table = page.split("| request | versions |\n|---|---|\n").nth(1).unwrap().split("\n\n").next().unwrap();
         let row = |api: &ApiKey| format!("| {api:?} | {} to {} |", api.versions().start(), api.versions().end());
         assert_eq!(table, SUPPORTED_APIS.iter().map(row).collect::<Vec<_>>().join("\n"));

@@ -22,7 +22,7 @@ from .messages import Message, specifications
 from .variants import variants
 
 HERE = Path(__file__).resolve().parent
-MANUAL = HERE.parents[3] / "docs" / "kafka.md"
+MANUAL = HERE.parents[3] / "docs" / "guides" / "kafka.md"
 # Kafka responds before its brokers have applied a change.
 EFFECT_SECONDS = 2
 SETTINGS = ("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS")

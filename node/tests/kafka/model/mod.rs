@@ -37,7 +37,7 @@ const MORE_PARTITIONS: usize = SETTINGS.len();
 fn is_permitted(options: &TopicOptions, column: usize) -> bool {
     SETTINGS.iter().filter(|(_, name, on, _)| options.get(name).is_some_and(|value| value.starts_with(on))).all(
         |(row, ..)| {
-            let mut lines = include_str!("../../../../docs/topic-options.md").lines();
+            let mut lines = include_str!("../../../../docs/reference/topic-options.md").lines();
             let cells = lines.find_map(|line| line.strip_prefix(&format!("| **{row}** |"))).unwrap();
             cells.split('|').nth(column).unwrap().trim() != "no"
         },
