@@ -11,9 +11,11 @@ COMMIT = $(shell packaging/commit.sh)
 export CARGO
 # The user's own rustc wrapper, such as sccache: scripts/rustc-for-tests.sh calls it.
 export NEXT_RUSTC_WRAPPER := $(if $(findstring rustc-for-tests,$(RUSTC_WRAPPER)),,$(RUSTC_WRAPPER))
+# Earlier commits generated this file. It would disable the build of RocksDB.
+$(shell grep -qs 'raft/rocksdb/configure.sh' .cargo/config.toml && rm .cargo/config.toml)
 
 .PHONY: demo test test-late kafka-clients http console s3 install simulate chaos chaos-tests planted soak verify lint-scripts fix expectations \
-	api mixed-versions build build-times programs optimized simulator rocksdb rocksdb-release rocksdb-bindings help
+	api mixed-versions build build-times programs optimized simulator rocksdb-bindings help
 
 help:
 	@echo "make demo     replicate a file across three nodes, kill one node, and verify that no line is lost"
@@ -25,12 +27,6 @@ help:
 	@echo
 	@echo "CONTRIBUTING.md lists the other test suites and the release targets, and docs/benchmarks.md the other benchmarks."
 
-rocksdb:
-	@raft/rocksdb/configure.sh "$(TARGET)" debug >/dev/null
-
-rocksdb-release:
-	@raft/rocksdb/configure.sh "$(TARGET)" release >/dev/null
-
 # After an update of librocksdb-sys. Needs libclang.
 rocksdb-bindings:
 	@mkdir -p "$(TARGET)"
@@ -38,14 +34,14 @@ rocksdb-bindings:
 	mv "$(TARGET)/bindings.rs" raft/rocksdb/bindings.rs
 
 # The binaries that the demo needs. The tests reuse this build.
-programs: rocksdb
+programs:
 	$(CARGO) build --locked $(PROGRAMS)
 
-optimized: rocksdb-release
+optimized:
 	$(CARGO) build --release --locked $(PROGRAMS)
 
 build test: export RUSTC_WRAPPER := $(CURDIR)/scripts/rustc-for-tests.sh
-build: rocksdb
+build:
 	$(CARGO) build --locked $(EVERYTHING)
 
 demo: programs
@@ -59,7 +55,7 @@ switch = $(if $(filter-out 0,$(call given,$(1))),$(2))
 TEST_OPTIONS = $(strip $(call option,SUITE,--suite) $(call option,TEST,--test) $(call option,SEED,--seed) \
 	$(call switch,LATE,--late) $(call switch,REAL_TIME,--real-time) $(call switch,CHECK_REPLAY,--check-replay))
 
-test: rocksdb
+test:
 	$(CARGO) build --locked $(if $(call given,SUITE),$(PROGRAMS) --package quorate-test-runner --package quorate-scheduler,$(EVERYTHING))
 	@"$(BIN)/quorate-test-runner" $(TEST_OPTIONS) --times "$(TARGET)/test-times.tsv"
 
@@ -91,12 +87,12 @@ s3: programs $(WEED)
 	@command -v kcat >/dev/null || { apt-get update -qq && apt-get install -y -qq kcat; }
 	@archive/s3/tests/server.py "$(BIN)" "$(WEED)"
 
-install: rocksdb-release
+install:
 	QUORATE_COMMIT=$(COMMIT) $(CARGO) install --locked $(if $(PREFIX),--root $(PREFIX)) --path cli
 	QUORATE_COMMIT=$(COMMIT) $(CARGO) install --locked $(if $(PREFIX),--root $(PREFIX)) --path node
 
 SIMULATOR := --profile simulation --locked --package quorate-chaos-tests --no-default-features
-simulator: rocksdb
+simulator:
 	$(CARGO) build $(SIMULATOR)
 
 # DEV=1 uses the build of `make test`, which is several times slower but needs no further compilation.
@@ -119,7 +115,7 @@ mixed-versions: programs
 	@chaos-tests/tests/mixed_versions.py "$(BASELINE)" "$(BIN)"
 
 # The binary with deliberately planted bugs is kept separate from the others.
-planted: rocksdb
+planted:
 	$(CARGO) build $(SIMULATOR) --features planted-bugs
 	mkdir -p "$(TARGET)/planted"
 	mv "$(TARGET)/simulation/quorate-chaos" "$(TARGET)/planted"
@@ -127,7 +123,7 @@ planted: rocksdb
 
 # A hundred times the cases of `make test`, each time with other seeds, and hours of faults. Optimized, with debug assertions.
 SOAK_CASES ?= 1000000
-soak: rocksdb-release simulator
+soak: simulator
 	QUORATE_MODEL_CASES=$(SOAK_CASES) $(CARGO) test --profile checked --locked --package quorate-log-engine --test engine model
 	FUZZ_EXECUTIONS=5000000 FUZZ_SEED=$$$$ $(CARGO) test --profile checked --locked --package quorate-log-engine --test format any_bytes
 	first=$$(date +%s); "$(TARGET)/simulation/quorate-chaos" simulate --seeds $$first-$$((first + 1999))
@@ -138,7 +134,7 @@ lint-scripts:
 	@scripts/lint.sh "$(TARGET)"
 
 # The second run of clippy covers the code behind features.
-verify: rocksdb lint-scripts
+verify: lint-scripts
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --locked $(EVERYTHING) -- -D warnings
 	$(CARGO) clippy --locked $(PROGRAMS) --package quorate-chaos-tests --all-targets --features quorate-chaos-tests/planted-bugs -- -D warnings
@@ -147,10 +143,10 @@ verify: rocksdb lint-scripts
 	else echo "cargo-deny is not installed: licenses and duplicates were not checked (cargo install cargo-deny)"; fi
 
 # Compares the public Rust API with that of the releases. It reuses what `make verify` has compiled.
-api: rocksdb
+api:
 	@scripts/api/check.py --against sdk/released/*/api.txt
 
-fix: rocksdb
+fix:
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 	$(CARGO) fmt --all
 	$(MAKE) expectations

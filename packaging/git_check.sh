@@ -12,7 +12,7 @@ target=$(realpath -m "$1") cargo=${CARGO:-cargo}
 kept=$target/from-git
 mkdir -p "$kept"
 
-# A build from git generates the bindings of RocksDB. A build in a checkout must use the same ones.
+# A program with git dependencies generates the bindings of RocksDB. The workspace must use the same ones.
 raft/rocksdb/bindings.sh "$target" >"$kept/bindings.rs"
 cmp "$kept/bindings.rs" raft/rocksdb/bindings.rs || { echo "the bindings are outdated: run make rocksdb-bindings" >&2 && exit 1; }
 work=$(mktemp -d)
@@ -28,13 +28,11 @@ git -C "$repository" -c user.name=check -c user.email=check@quorate.example comm
 url=file://$repository commit=$(git -C "$repository" rev-parse HEAD)
 
 # The library is the one of this checkout, which saves a quarter of an hour.
-library=$(raft/rocksdb/configure.sh "$target" debug)
-if [ -n "$library" ]; then
-    export ROCKSDB_LIB_DIR="${library%/*}" ROCKSDB_STATIC=1
-fi
+library=$(find "$target/rocksdb" -path '*-O0-*/librocksdb.a' | head -n 1)
+export ROCKSDB_LIB_DIR="${library%/*}" ROCKSDB_STATIC=1
 # Dependencies are kept between runs. The project's crates must be built again: cargo assumes that a git checkout never changes, and
 # would reuse those of an earlier commit.
-rm -rf "$kept"/build/debug/.fingerprint/quorate* "$kept"/build/debug/.fingerprint/tracing-attributes*
+rm -rf "$kept"/build/debug/.fingerprint/quorate* "$kept"/build/debug/.fingerprint/tracing-attributes* "$kept"/build/debug/.fingerprint/bindgen*
 export CARGO_BUILD_BUILD_DIR="$kept/build" CARGO_TARGET_DIR="$work/target" CARGO_INCREMENTAL=0
 # The dev profile optimizes some of this project's crates, which this check does not need.
 sed -n 's/^\(quorate[a-z-]*\) = { opt-level.*/profile.dev.package.\1.opt-level = 0/p' Cargo.toml >"$work/unoptimized.toml"

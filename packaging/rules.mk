@@ -3,7 +3,7 @@
 .PHONY: release packaging installed from-git
 
 # docs/operations/install.md describes the artifacts. Build on Debian 12: binaries built there also run on older systems.
-release: rocksdb-release
+release:
 	@packaging/release.sh "$(TARGET)"
 
 packaging: programs
@@ -15,5 +15,5 @@ installed:
 	@{ command -v debootstrap && command -v systemd-nspawn; } >/dev/null || { apt-get update -qq && apt-get install -y -qq debootstrap systemd-container; }
 	@packaging/system_check.sh dist "$(TARGET)/packaging"
 
-from-git: rocksdb
+from-git: programs
 	@packaging/git_check.sh "$(TARGET)"

@@ -8,8 +8,7 @@ set -euo pipefail
 export LC_ALL=C
 
 if [ -n "${BUILD_TIMES_LOG:-}" ] && [ $# -gt 0 ]; then
-    # Only RocksDB is compiled outside of cargo.
-    TIMEFORMAT="%U %S ${CARGO_PKG_NAME:-RocksDB}"
+    TIMEFORMAT="%U %S ${CARGO_PKG_NAME:-cargo}"
     # A fixed descriptor could be one of cargo's job server.
     exec {errors}>&2
     { time "$@" 2>&"$errors"; } 2>>"$BUILD_TIMES_LOG"

@@ -21,6 +21,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("quorate-archive-s3", &["quorate-archive", "quorate-protocol", "quorate-cluster-config"]),
     ("quorate-scheduler", &[]),
     ("quorate-test-runner", &[]),
+    ("bindgen", &[]),
     ("tracing-attributes", &[]),
     ("quorate-planted-bugs", &[]),
     ("quorate-layout", &[]),
