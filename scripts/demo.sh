@@ -27,9 +27,10 @@ say "preparing the input file"
 # Only what this platform needs has been downloaded.
 host=$(rustc -vV | sed -n 's/^host: //p')
 sources=$(cargo metadata --format-version 1 --offline --filter-platform "$host" 2>/dev/null \
-    | grep -o '"manifest_path":"[^"]*librocksdb-sys[^"]*Cargo.toml"' | head -n 1 | cut -d'"' -f4 | xargs dirname)/rocksdb
+    | grep -o '"manifest_path":"[^"]*librocksdb-sys[^"]*Cargo.toml"' | head -n 1 | cut -d'"' -f4)
+sources=${sources%/Cargo.toml}/rocksdb
 [ -d "$sources" ] || { echo "demo: cannot find the RocksDB sources in cargo's cache; run make demo again" >&2; exit 1; }
-find "$sources" -name '*.cc' | sort | xargs cat | awk '{ printf "%d\t%s\n", NR, $0 }' >"$work/lines.txt"
+(cd "$sources" && find . -name '*.cc' | sort | xargs cat) | awk '{ printf "%d\t%s\n", NR, $0 }' >"$work/lines.txt"
 lines=$(wc -l <"$work/lines.txt" | tr -d ' ')
 echo "$work/lines.txt: the C++ sources of RocksDB, $lines lines, $(wc -c <"$work/lines.txt" | tr -d ' ') bytes"
 
@@ -70,7 +71,7 @@ done
 
 say "the cluster is running; try"
 cat <<NEXT
-  export PATH=$(cd "$bin" && pwd):\$PATH QUORATE_SERVER=$servers
+  export PATH="$(cd "$bin" && pwd):\$PATH" QUORATE_SERVER=$servers
   quorate topic describe lines
   quorate consume lines --from first --count 5
   echo hello | quorate produce lines

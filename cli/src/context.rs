@@ -46,11 +46,7 @@ async fn nothing_listens(servers: &[Address]) -> Failure {
 
 /// Fails immediately if the admin socket cannot be opened.
 async fn check_socket(path: &Path) -> Result<(), Failure> {
-    let opened = match UnixStream::connect(path).await {
-        // The path is too long for a socket address. The SDK shortens it.
-        Err(error) if error.kind() == ErrorKind::InvalidInput && cfg!(target_os = "linux") => path.metadata().map(drop),
-        connected => connected.map(drop),
-    };
+    let opened = async { UnixStream::connect(&quorate::SocketPath::new(path)?).await.map(drop) }.await;
     let advice = match opened {
         Ok(()) => return Ok(()),
         Err(error) if error.kind() == ErrorKind::PermissionDenied => {

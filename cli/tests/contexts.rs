@@ -122,6 +122,17 @@ fn completions_are_written_for_each_shell() {
 }
 
 #[test]
+fn the_doctor_ignores_the_soft_limit_of_open_files() {
+    let directory = tempfile::tempdir().unwrap();
+    let script = r#"ulimit -Sn 256; ulimit -Hn; "$0" doctor --dir "$1" --output json"#;
+    let mut shell = Command::new("sh");
+    shell.args(["-c", script]).args([program(), directory.path()]).env("XDG_CONFIG_HOME", directory.path());
+    let printed = String::from_utf8(shell.env_remove("QUORATE_SERVER").output().unwrap().stdout).unwrap();
+    let (hard, findings) = printed.split_once('\n').unwrap();
+    assert!(findings.contains(&format!("\"{hard}\"")), "{printed}");
+}
+
+#[test]
 fn a_machine_is_looked_at_and_memory_is_no_disk() {
     let config = tempfile::tempdir().unwrap();
     let found = run(config.path(), &["doctor", "--dir", "/proc", "--output", "json"], &[]);

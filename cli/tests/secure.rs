@@ -69,10 +69,6 @@ fn nodes_without_users_are_stopped_and_start_without_the_flag_as_ever() {
 #[test]
 fn what_would_keep_a_cluster_open_is_found_before_it_starts() {
     let home = Home::new();
-    let deep = home.path().join("x".repeat(100));
-    let refused = home.refused(&["--dir", deep.to_str().unwrap()]);
-    assert!(refused.contains("too long for the path") && refused.contains("--dir"), "{refused}");
-
     let name = format!("local-{}", home.port);
     assert!(home.run(&["context", "add", &name, "10.0.0.1:7101"]).status.success());
     let refused = home.refused(&[]);

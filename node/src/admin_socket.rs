@@ -93,7 +93,6 @@ mod tests {
         assert!(!path.exists());
     }
 
-    #[cfg(target_os = "linux")]
     #[tokio::test]
     async fn it_works_in_a_directory_whose_path_is_too_long_for_a_socket_address() {
         let directory = tempfile::tempdir().unwrap();

@@ -17,7 +17,7 @@ use quorate_protocol::{
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite},
-    net::{TcpStream, UnixStream},
+    net::TcpStream,
     time::{sleep, timeout, timeout_at},
 };
 
@@ -194,11 +194,18 @@ fn may_log_in(peer: IpAddr, is_encrypted: bool) -> bool {
     is_encrypted || peer.to_canonical().is_loopback()
 }
 
+#[cfg(unix)]
 async fn by_socket(path: &Path, limit: Duration) -> Result<Open, Failed> {
     let path = quorate_protocol::SocketPath::new(path).map_err(transport_error)?;
-    let mut stream: Box<dyn ByteStream> = Box::new(UnixStream::connect(&path).await.map_err(transport_error)?);
+    let mut stream: Box<dyn ByteStream> =
+        Box::new(tokio::net::UnixStream::connect(&path).await.map_err(transport_error)?);
     let version = connect_client(&mut stream, limit).await?;
     Ok((stream, version))
+}
+
+#[cfg(not(unix))]
+async fn by_socket(_: &Path, _: Duration) -> Result<Open, Failed> {
+    Err(transport_error(std::io::Error::other("this system has no admin sockets; connect to a host and port")))
 }
 
 /// Returns true if a retry would fail in the same way.

@@ -64,6 +64,9 @@ pub use quorate_cluster_config::{
     TopicOptionChanges, TopicOptions, TopicPattern, TopicRight, TransactionalId, TransactionalIdError, Version, limits,
     topic_options,
 };
+#[cfg(unix)]
+#[doc(hidden)]
+pub use quorate_protocol::SocketPath;
 pub use quorate_protocol::scram::{Secret, SecretError};
 pub use quorate_protocol::tls::{CertificateProblem, client_key};
 pub use quorate_protocol::{

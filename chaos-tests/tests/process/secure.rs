@@ -16,7 +16,8 @@ struct User {
 
 impl User {
     fn new(name: &str) -> Self {
-        let home = tempfile::tempdir().unwrap();
+        // The paths of the admin sockets do not fit in a socket address.
+        let home = TempDir::with_prefix("x".repeat(100)).unwrap();
         let cli = Cli::of(&binary("quorate")).with_home(home.path(), name);
         Self { home, cli, further: Vec::new() }
     }

@@ -4,7 +4,7 @@
 //! Each step is idempotent: the next start completes an interrupted one.
 
 use std::num::NonZeroU16;
-use std::os::unix::net::{SocketAddr, UnixStream};
+use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 use futures::future::try_join_all;
@@ -13,7 +13,6 @@ use quorate_cluster_config::{Address, CLIENT_PORT_DEFAULT, Name};
 use tokio::time::{Instant, sleep};
 
 use super::owner;
-use super::ports::NODES_MAX;
 use super::state::{LocalCluster, LocalDir};
 use crate::contexts::{self, Contexts, is_local};
 use crate::error::{Failure, note, warn};
@@ -29,14 +28,6 @@ const TOKEN: &str = "local-start";
 
 /// Checks that a cluster can be secured and prepares for it, before any node starts. Returns the name of its context.
 pub(crate) fn prepare(dir: &LocalDir, cluster: &LocalCluster) -> Result<Name, Failure> {
-    let socket = dir.admin_socket(NODES_MAX);
-    if SocketAddr::from_pathname(&socket).is_err() {
-        return Err(Failure::message(format!(
-            "{} is too long for the path of the admin socket, which is needed to create the first administrator, use a \
-             shorter --dir",
-            socket.display()
-        )));
-    }
     let name = match &cluster.context {
         Some(name) => name.clone(),
         None => context_of(cluster.base_port)?,
@@ -173,7 +164,7 @@ pub(crate) async fn administrator(cluster: &LocalCluster, timeout: Duration) -> 
     let running = cluster.members().find(|node| node.running().is_some());
     let node = running.ok_or_else(|| Failure::message("cannot enable authentication, no node is running"))?;
     let socket = node.admin_socket();
-    if let Err(error) = UnixStream::connect(&socket) {
+    if let Err(error) = quorate::SocketPath::new(&socket).and_then(UnixStream::connect) {
         return Err(Failure::message(format!(
             "cannot enable authentication, {}: {error}, nodes of older builds do not support it",
             socket.display()
@@ -305,12 +296,5 @@ mod tests {
         assert!(is_free("127.0.0.1:7102") && is_free("localhost:7101,127.0.0.1:7102"));
         assert!(!is_free("10.0.0.1:7101") && !is_free("127.0.0.1:7104"));
         assert!(check_free(&Contexts::default(), &name, &cluster(7101)).is_ok());
-    }
-
-    #[test]
-    fn a_directory_that_is_too_deep_for_a_socket_is_refused_before_anything_starts() {
-        let dir = LocalDir::resolve(Some(Path::new(&format!("/{}", "x".repeat(90))))).unwrap();
-        let refused = prepare(&dir, &cluster(7101)).unwrap_err().to_string();
-        assert!(refused.ends_with("use a shorter --dir"), "{refused}");
     }
 }

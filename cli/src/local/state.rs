@@ -249,11 +249,6 @@ impl LocalDir {
         self.node_dir(number).join("data")
     }
 
-    /// Returns the admin socket path of the node with this number.
-    pub(crate) fn admin_socket(&self, number: u16) -> PathBuf {
-        self.data_dir(number).join(ADMIN_SOCKET)
-    }
-
     /// Makes a node's files, including its log, inaccessible to other users of the machine.
     pub(crate) fn hide(&self, number: u16) -> Result<(), Failure> {
         let path = self.node_dir(number);

@@ -34,7 +34,8 @@ pub(crate) async fn probe(node: &LocalNode) -> Result<ClusterInfo, String> {
         let builder = Client::builder().servers(vec![address.clone()]).timeout(PROBE_TIMEOUT);
         // The socket needs no login. Older nodes do not have one, and may leave behind the socket file of a newer
         // build.
-        let builder = if UnixStream::connect(&socket).is_ok() { builder.admin_socket(socket) } else { builder };
+        let has_socket = quorate::SocketPath::new(&socket).and_then(UnixStream::connect).is_ok();
+        let builder = if has_socket { builder.admin_socket(socket) } else { builder };
         let client = builder.connect().await.map_err(text)?;
         client.cluster_info().await.map_err(text)
     };

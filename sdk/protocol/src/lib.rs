@@ -30,6 +30,7 @@ mod restore;
 pub mod scram;
 mod security;
 mod service;
+#[cfg(unix)]
 mod socket_path;
 mod tiers;
 pub mod tls;
@@ -82,6 +83,7 @@ pub use security::{
     SecurityResponse, UserInfo,
 };
 pub use service::{QuorateApi, QuorateApiClient, QuorateApiRequest, QuorateApiResponse, ServeQuorateApi, Served};
+#[cfg(unix)]
 pub use socket_path::SocketPath;
 pub use tiers::{TIERS_SINCE, Tiers};
 pub use tls::{Fingerprint, FingerprintError, Tls};

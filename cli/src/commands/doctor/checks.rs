@@ -186,14 +186,15 @@ const OPEN_FILES: &str = "open files";
 const OPEN_FILES_MIN: u64 = 4_096;
 const OPEN_FILES_WANTED: u64 = 65_536;
 
+/// Checks the hard limit, because a node raises its soft limit.
 fn open_files() -> Finding {
-    judge_open_files(rustix::process::getrlimit(rustix::process::Resource::Nofile).current)
+    judge_open_files(rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum)
 }
 
 fn judge_open_files(limit: Option<u64>) -> Finding {
     let Some(limit) = limit else { return Finding::ok(OPEN_FILES, "unlimited") };
     let advice = format!(
-        "raise it to {OPEN_FILES_WANTED} (ulimit -n, LimitNOFILE=): every replica and connection uses file descriptors"
+        "raise it to {OPEN_FILES_WANTED} (ulimit -Hn, LimitNOFILE=): every replica and connection uses file descriptors"
     );
     match limit {
         limit if limit < OPEN_FILES_MIN => Finding::new(OPEN_FILES, Verdict::Bad, limit.to_string(), advice),
