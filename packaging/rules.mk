@@ -1,6 +1,6 @@
 # The release artifacts and their checks. Included by the Makefile.
 
-.PHONY: release packaging installed from-git
+.PHONY: release packaging installed from-git sdk-packages
 
 # docs/operations/install.md describes the artifacts. Build on Debian 12: binaries built there also run on older systems.
 release:
@@ -17,3 +17,6 @@ installed:
 
 from-git: programs
 	@packaging/git_check.sh "$(TARGET)"
+
+sdk-packages: programs
+	@packaging/sdk_check.sh "$(BIN)" "$(TARGET)"

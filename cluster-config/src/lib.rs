@@ -24,6 +24,7 @@ mod encoding;
 mod host_name;
 mod ids;
 pub mod limits;
+#[cfg(feature = "load")]
 mod load;
 pub mod moment;
 mod name;
@@ -50,6 +51,7 @@ pub use commit::{UNOPTIMIZED_NOTICE, built_from, version_output, version_text};
 pub use encoding::{Encoding, EncodingError, Foreign, Utf16Decoder, decode_text};
 pub use host_name::{HostName, HostNameError};
 pub use ids::{ClusterId, GroupId, GroupKind, NodeId, PartitionId, PartitionIndex, ProducerId, ReplicaId, TopicId};
+#[cfg(feature = "load")]
 pub use load::{
     ConfigError, FOREIGN_VARIABLES, Loaded, Origin, Setting, Sources, flag_name, is_service_link, is_variable_of_node,
     variable_name,

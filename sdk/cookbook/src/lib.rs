@@ -38,6 +38,11 @@ pub use tour::{addresses, tour};
 #[doc = include_str!("../../../README.md")]
 pub struct Readme;
 
+/// Compiles the code example in the README of the SDK.
+#[cfg(doctest)]
+#[doc = include_str!("../../README.md")]
+pub struct SdkReadme;
+
 /// Compiles the code examples in `docs/guides/sdk.md`.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/guides/sdk.md")]
