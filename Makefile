@@ -15,17 +15,21 @@ export NEXT_RUSTC_WRAPPER := $(if $(findstring rustc-for-tests,$(RUSTC_WRAPPER))
 $(shell grep -qs 'raft/rocksdb/configure.sh' .cargo/config.toml && rm .cargo/config.toml)
 
 .PHONY: demo test test-late kafka-clients http console s3 install simulate chaos chaos-tests planted soak verify lint-scripts fix expectations \
-	api mixed-versions build build-times programs optimized simulator rocksdb-bindings help
+	api check-targets mixed-versions build build-times programs optimized simulator rocksdb-bindings help
 
 help:
-	@echo "make demo     replicate a file across three nodes, kill one node, and verify that no line is lost"
-	@echo "make test     run the Rust tests; SUITE=node/tests/kafka and TEST=name select some"
-	@echo "make chaos    run clusters of real processes under faults, and check every record; SEED selects the faults"
-	@echo "make bench    measure throughput, latency and memory of three local nodes, compared with the raw disk"
-	@echo "make install  install optimized quorate and quorate-node binaries into cargo's bin directory, or PREFIX/bin"
-	@echo "make verify   check formatting, lints and documentation; changes no source file"
+	@echo "make demo           replicate a file across three nodes, kill one node, and verify that no line is lost"
+	@echo "make test           run the Rust tests; SUITE=node/tests/kafka and TEST=name select some"
+	@echo "make chaos          run clusters of real processes under faults, and check every record; SEED selects the faults"
+	@echo "make simulate       run the same faults in a deterministic simulation; SEEDS=1-100 selects the runs"
+	@echo "make bench          measure throughput, latency and memory of three local nodes, compared with the raw disk"
+	@echo "make install        install optimized quorate and quorate-node binaries into cargo's bin directory, or PREFIX/bin"
+	@echo "make kafka-clients  test with unmodified Kafka clients; CLIENTS=kcat selects some"
+	@echo "make verify         check formatting, lints and documentation; changes no source file"
+	@echo "make fix            apply automatic fixes, and regenerate expected outputs and generated pages"
+	@echo "make release        build archives, Debian packages, the container image and the Helm chart in dist/"
 	@echo
-	@echo "CONTRIBUTING.md lists the other test suites and the release targets, and docs/benchmarks.md the other benchmarks."
+	@echo "CONTRIBUTING.md lists the other test suites, and docs/benchmarks.md the other benchmarks."
 
 # After an update of librocksdb-sys. Needs libclang.
 rocksdb-bindings:
@@ -88,8 +92,8 @@ s3: programs $(WEED)
 	@archive/s3/tests/server.py "$(BIN)" "$(WEED)"
 
 install:
-	QUORATE_COMMIT=$(COMMIT) $(CARGO) install --locked $(if $(PREFIX),--root $(PREFIX)) --path cli
-	QUORATE_COMMIT=$(COMMIT) $(CARGO) install --locked $(if $(PREFIX),--root $(PREFIX)) --path node
+	QUORATE_COMMIT=$(COMMIT) $(CARGO) install --locked $(if $(PREFIX),--root "$(PREFIX)") --path cli
+	QUORATE_COMMIT=$(COMMIT) $(CARGO) install --locked $(if $(PREFIX),--root "$(PREFIX)") --path node
 
 SIMULATOR := --profile simulation --locked --package quorate-chaos-tests --no-default-features
 simulator:
@@ -145,6 +149,9 @@ verify: lint-scripts
 # Compares the public Rust API with that of the releases. It reuses what `make verify` has compiled.
 api:
 	@scripts/api/check.py --against sdk/released/*/api.txt
+
+check-targets:
+	@scripts/check-targets.sh "$(TARGET)"
 
 fix:
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged

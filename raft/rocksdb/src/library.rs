@@ -70,7 +70,11 @@ pub(crate) fn build(version: &str, is_macos: bool) -> Result<PathBuf, Error> {
         threads.into_iter().try_for_each(|thread| thread.join().map_err(|_| "a thread has panicked")?)
     })?;
     let unfinished = work.join("librocksdb.a");
-    run(settings.try_get_archiver()?.arg("crs").arg(&unfinished).args(parts.iter().map(|part| part.with_extension("o"))))?;
+    run(settings
+        .try_get_archiver()?
+        .arg("crs")
+        .arg(&unfinished)
+        .args(parts.iter().map(|part| part.with_extension("o"))))?;
     // A file that is newer than the start of the build script would make cargo run that script again.
     File::options().write(true).open(&unfinished)?.set_modified(UNIX_EPOCH + Duration::from_secs(1 << 30))?;
     fs::rename(unfinished, &library)?;

@@ -1,0 +1,38 @@
+#!/usr/bin/env bash
+# Type-checks the workspace for macOS and the SDK for Windows, on Linux, and checks the GitHub workflows. Nothing is linked or run.
+#
+#   scripts/check-targets.sh TARGET_DIR
+#
+# Rust with those targets, and zig as their C and C++ compiler, are installed from conda-forge with micromamba.
+set -euo pipefail
+work=$(mkdir -p "$1/cross" && cd "$1/cross" && pwd)
+cd "$(dirname "$0")/.."
+packages=(rust=1.96 rust-std-aarch64-apple-darwin rust-std-x86_64-pc-windows-msvc zig actionlint)
+if [ "$(cat "$work/installed" 2>/dev/null)" != "${packages[*]}" ]; then
+    command -v micromamba >/dev/null || { echo "micromamba is not installed; this check gets its compilers with it" >&2 && exit 1; }
+    micromamba create --yes --quiet --prefix "$work/tools" --channel conda-forge "${packages[@]}"
+    echo "${packages[*]}" >"$work/installed"
+fi
+export PATH=$work/tools/bin:$PATH ZIG_GLOBAL_CACHE_DIR=$work/zig CARGO_INCREMENTAL=0
+actionlint
+
+# check RUST_TARGET ZIG_TARGET ARCHIVER CARGO_ARGUMENT...
+check() {
+    local target=$1 zig_target=$2 archiver=$3 tool
+    shift 3
+    # The cc crate names the target in a form that zig does not know.
+    for tool in cc c++; do
+        cat >"$work/$target-$tool" <<SCRIPT
+#!/usr/bin/env bash
+arguments=()
+for argument; do [[ \$argument == --target=* ]] || arguments+=("\$argument"); done
+exec zig $tool -target $zig_target -g0 -fno-sanitize=undefined "\${arguments[@]}"
+SCRIPT
+        chmod +x "$work/$target-$tool"
+    done
+    TARGET_CC=$work/$target-cc TARGET_CXX=$work/$target-c++ TARGET_AR="zig $archiver" SDKROOT=/ \
+        cargo check --quiet --locked --target-dir "$work/build" --target "$target" "$@"
+    echo "$target: cargo check $* passed"
+}
+check aarch64-apple-darwin aarch64-macos ar --workspace --all-targets --no-default-features
+check x86_64-pc-windows-msvc x86_64-windows-gnu lib --package quorate
