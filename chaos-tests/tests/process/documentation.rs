@@ -1,4 +1,4 @@
-//! Runs every command of the README and the pages in `docs/`, in order, in one shell per page.
+//! Runs every command of the README and the pages in `docs/`, in order, in one shell per page, and checks their links.
 //!
 //! The commands come from the blocks marked `sh`. [`CHANGES`] lists replacements for those that cannot run here, with the reasons.
 //! The test fails if a command fails, if the lines after "The output ends with:" are not printed,
@@ -43,6 +43,8 @@ const CHANGES: &[Change] = &[
         "localhost:$((base_port + 200))/v1/topics/order",
         "the usual ports may be taken",
     ),
+    ("--server 127.0.0.1:7102", "--server 127.0.0.1:$((base_port + 1))", "the usual ports may be taken"),
+    ("--server 127.0.0.1:7103", "--server 127.0.0.1:$((base_port + 2))", "the usual ports may be taken"),
     ("curl -N ", "has_events ", "the stream has no end"),
     ("quorate node remove 3 --dead", "lose 3; quorate node remove 3 --dead", "it has to be lost"),
     ("/var/lib/quorate/replicas/replica-3", "$(replica)", "a replica that is here"),
@@ -189,4 +191,32 @@ async fn every_documented_command_works_when_pasted_in_order() {
     let stale: Vec<_> =
         CHANGES.iter().zip(needed).filter(|(_, needed)| !needed).map(|((piece, ..), _)| piece).collect();
     assert!(stale.is_empty(), "no page has these any more: {stale:?}");
+}
+
+/// Returns the lines of a page outside its code blocks.
+fn prose(page: &Path) -> String {
+    fs::read_to_string(page).unwrap().split("\n```").step_by(2).collect()
+}
+
+#[test]
+fn every_link_leads_to_a_file_and_a_heading() {
+    let project = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let internals = fs::read_dir(project.join("docs/internals")).unwrap().map(|entry| entry.unwrap().path());
+    let others = ["ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md"].map(|name| project.join(name));
+    let anchor = |heading: &str| {
+        let kept = heading.trim_start_matches('#').trim().chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
+        kept.collect::<String>().to_lowercase().replace(' ', "-")
+    };
+    let mut broken = Vec::new();
+    for page in pages(project).into_iter().chain(internals).chain(others) {
+        for link in prose(&page).split("](").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0)) {
+            let (file, wanted) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
+            let has_heading = || prose(&target).lines().any(|line| line.starts_with('#') && anchor(line) == wanted);
+            if !(link.contains("://") || target.exists() && (wanted.is_empty() || has_heading())) {
+                broken.push(format!("{}: {link}", page.display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "{broken:#?}");
 }

@@ -90,7 +90,7 @@ struct CommittedPart {
 /// Write a transaction
 ///
 /// Appends records to any topics and partitions atomically: readers see all of them or none. Each line of the body is a
-/// record as a JSON object with the field `topic`. The user needs the permission `write` on the topics and on the
+/// record as a JSON object with the field `topic`. The user needs the permission `append` on the topics and `write` on the
 /// transactional id.
 #[utoipa::path(
     post,
