@@ -34,7 +34,7 @@ for crate in "${crates[@]}"; do
     for file in README.md LICENSE; do [ -s "$work/$crate-$version/$file" ] || { echo "$crate has no $file" >&2 && exit 1; }; done
     [ "$crate" = quorate-planted-bugs ] || echo "$crate = { path = \"../$crate-$version\" }" >>"$work/application/Cargo.toml"
 done
-example() { sed -n '/^```rust/,/^```$/{/^```/!p;}' "$1"; }
+example() { awk '/^```/ { inside = /rust/; next } inside' "$1"; }
 example README.md >"$work/application/src/bin/project.rs"
 example "$work/quorate-$version/README.md" >"$work/application/src/bin/package.rs"
 cd "$work/application"
