@@ -16,6 +16,11 @@ fi
 export PATH=$work/tools/bin:$PATH ZIG_GLOBAL_CACHE_DIR=$work/zig CARGO_INCREMENTAL=0
 actionlint
 
+# zig lacks these two headers of Apple's SDK, from which mimalloc needs one function.
+mkdir -p "$work/include/CommonCrypto"
+echo 'enum { kCCSuccess };' >"$work/include/CommonCrypto/CommonCryptoError.h"
+echo 'int CCRandomGenerateBytes(void *, size_t);' >"$work/include/CommonCrypto/CommonRandom.h"
+
 # check RUST_TARGET ZIG_TARGET ARCHIVER CARGO_ARGUMENT...
 check() {
     local target=$1 zig_target=$2 archiver=$3 tool
@@ -26,12 +31,12 @@ check() {
 #!/usr/bin/env bash
 arguments=()
 for argument; do [[ \$argument == --target=* ]] || arguments+=("\$argument"); done
-exec zig $tool -target $zig_target -g0 -fno-sanitize=undefined "\${arguments[@]}"
+exec zig $tool -target $zig_target -g0 -fno-sanitize=undefined -isystem "$work/include" "\${arguments[@]}"
 SCRIPT
         chmod +x "$work/$target-$tool"
     done
     TARGET_CC=$work/$target-cc TARGET_CXX=$work/$target-c++ TARGET_AR="zig $archiver" SDKROOT=/ \
-        cargo check --quiet --locked --target-dir "$work/build" --target "$target" "$@"
+        cargo check --quiet --locked --keep-going --target-dir "$work/build" --target "$target" "$@"
     echo "$target: cargo check $* passed"
 }
 check aarch64-apple-darwin aarch64-macos ar --workspace --all-targets --no-default-features

@@ -134,7 +134,7 @@ fn heap() -> isize {
 }
 
 fn open_files() -> usize {
-    fs::read_dir("/proc/self/fd").unwrap().count()
+    fs::read_dir("/dev/fd").unwrap().count()
 }
 
 #[test]

@@ -16,6 +16,7 @@ mod groups;
 mod hung_disk;
 mod local;
 mod membership;
+#[cfg(target_os = "linux")]
 mod open_files;
 mod output;
 mod peers;
@@ -38,3 +39,8 @@ use quorate_chaos_tests::harness::NodeKind;
 
 /// The nodes of `power_cycle`, which here tests RocksDB and real files after `kill -9`.
 const NODE_KIND: NodeKind = NodeKind::Shipped;
+
+#[cfg(not(target_os = "linux"))]
+#[test]
+#[ignore = "needs Linux: prlimit and LD_PRELOAD"]
+fn open_files_and_store_faults() {}

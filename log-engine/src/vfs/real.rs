@@ -3,8 +3,6 @@
 use std::{
     fs::{self, File, OpenOptions},
     io::{self, IoSlice},
-    num::NonZeroU64,
-    ops::Range,
     os::unix::fs::{FileExt, MetadataExt},
     path::Path,
     sync::Arc,
@@ -14,6 +12,7 @@ use super::{Vfs, VfsFile, reclaim};
 use crate::{Shortage, format::is_log_file};
 
 /// The maximum number of slices per `pwritev` (`IOV_MAX` on Linux).
+#[cfg(target_os = "linux")]
 const SLICES_PER_WRITE_MAX: usize = 1024;
 
 /// The largest unit, in bytes, in which Linux caches file pages. Linux only drops units that lie completely within the
@@ -166,10 +165,10 @@ impl VfsFile for RealFile {
     }
 
     #[cfg(target_os = "linux")]
-    fn will_not_need(&self, bytes: Range<u64>) {
+    fn will_not_need(&self, bytes: std::ops::Range<u64>) {
         // Start earlier: a unit that crossed the end of the previous range was not dropped then.
         let start = bytes.start.saturating_sub(FOLIO_BYTES_MAX);
-        if let Some(size) = NonZeroU64::new(bytes.end.saturating_sub(start))
+        if let Some(size) = std::num::NonZeroU64::new(bytes.end.saturating_sub(start))
             && let Err(error) = rustix::fs::fadvise(&self.0, start, Some(size), rustix::fs::Advice::DontNeed)
         {
             tracing::debug!(%error, "fadvise");

@@ -11,8 +11,8 @@ fn is_invalid(result: io::Result<()>) -> bool {
     result.is_err_and(|error| error.kind() == io::ErrorKind::InvalidInput)
 }
 
-#[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_sync_of_data_reaches_the_kernel() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("pipe");
@@ -21,8 +21,8 @@ fn a_sync_of_data_reaches_the_kernel() {
     assert!(is_invalid(RealVfs.open(&path).unwrap().sync_data()));
 }
 
-#[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_sync_of_a_directory_reaches_the_kernel() {
     // Nothing under /proc can be synced.
     assert!(is_invalid(RealVfs.sync_directory(Path::new("/proc/self"))));
