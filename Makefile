@@ -59,9 +59,11 @@ switch = $(if $(filter-out 0,$(call given,$(1))),$(2))
 TEST_OPTIONS = $(strip $(call option,SUITE,--suite) $(call option,TEST,--test) $(call option,SEED,--seed) \
 	$(call switch,LATE,--late) $(call switch,REAL_TIME,--real-time) $(call switch,CHECK_REPLAY,--check-replay))
 
+# The shells of macOS allow 256 open files, which is too few for clusters in one process.
 test:
 	$(CARGO) build --locked $(if $(call given,SUITE),$(PROGRAMS) --package quorate-test-runner --package quorate-scheduler,$(EVERYTHING))
-	@"$(BIN)/quorate-test-runner" $(TEST_OPTIONS) --times "$(TARGET)/test-times.tsv"
+	@[ "$$(ulimit -Sn)" != 256 ] || ulimit -Sn 10240; \
+	    "$(BIN)/quorate-test-runner" $(TEST_OPTIONS) --times "$(TARGET)/test-times.tsv"
 
 test-late:
 	@$(MAKE) --no-print-directory test LATE=1 SEED="2 3 4"
