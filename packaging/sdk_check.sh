@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
-# Packages the SDK, and uses the packages outside the checkout: their documentation builds, and the examples of both READMEs run.
+# Packages the SDK, and uses the packages outside the checkout: the documentation of quorate builds, and the examples of both READMEs run.
 # Nothing is published.
 #
 #   packaging/sdk_check.sh BIN_DIR TARGET_DIR
 set -euo pipefail
-bin=$(cd "$1" && pwd) build=$(mkdir -p "$2/sdk-packages" && cd "$2/sdk-packages" && pwd)
+bin=$(cd "$1" && pwd)
+build=$(mkdir -p "$2/sdk-packages" && cd "$2/sdk-packages" && pwd)
 cd "$(dirname "$0")/.."
-cargo=${CARGO:-cargo} version=$(packaging/version.sh) port=${BASE_PORT:-17801} work=$(mktemp -d)
+version=$(packaging/version.sh)
+cargo=${CARGO:-cargo} port=${BASE_PORT:-17801} work=$(mktemp -d)
 crates=(quorate quorate-cluster-config quorate-planted-bugs quorate-protocol quorate-record)
 export CARGO_TARGET_DIR=$build CARGO_PROFILE_DEV_DEBUG=false XDG_CONFIG_HOME=$work/config QUORATE_SERVER=127.0.0.1:$port
 trap '"$bin/quorate" local stop --dir "$work/cluster" >/dev/null 2>&1 || true; rm -rf "$work"' EXIT
@@ -41,8 +43,8 @@ cd "$work/application"
 sed -i "s/127.0.0.1:7101/$QUORATE_SERVER/" src/bin/*.rs
 
 "$bin/quorate" local start --detach --nodes 1 --dir "$work/cluster" --base-port "$port" >/dev/null
-"$bin/quorate" topic create greetings --replication-factor 1 >/dev/null 2>&1
+"$bin/quorate" topic create greetings --replication-factor 1 >/dev/null
 for program in project package; do $cargo run --quiet --bin $program; done
-[ "$("$bin/quorate" consume greetings | wc -l)" -eq 2 ]
+[ "$("$bin/quorate" consume greetings | wc -l)" -eq 2 ] || { echo "the examples have not produced one record each" >&2 && exit 1; }
 RUSTDOCFLAGS="-D warnings" $cargo doc --quiet --no-deps --package quorate
 echo "an application has produced two records with the packages of the SDK"
