@@ -29,6 +29,8 @@ async fn groups_get_their_offsets_before_the_records_or_nothing_changes() {
     let first = async || PartitionId { topic: client.topic(&name("orders")).await.unwrap().id, index: 0 };
     append(client, "orders", 0..5).await;
     client.reset_group(&group, &[(first().await, Some(3))]).await.unwrap();
+    // A deletion waits only briefly for a point.
+    source.point(ArchiveRequest::Now).await;
     client.delete_topic(&name("orders")).await.unwrap();
     let member = client.group_consumer(&group, [name("refunds")]).build().await.unwrap();
     let mut restore = RestoreRequest::from(request("orders", "orders"));
