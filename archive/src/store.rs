@@ -34,6 +34,7 @@ pub(crate) const READ_AT_ONCE: usize = 32;
 const REQUESTS_MAX: usize = 48;
 /// The first object of a cluster. It shows that its location is the right one, and is mounted.
 pub const MARKER: &str = "marker";
+const PROBES: &str = "probes";
 
 /// A directory or a bucket. Names are separated by slashes, and begin with the id of a cluster.
 ///
@@ -282,7 +283,22 @@ impl Archive {
     /// # Errors
     /// If it may not, or the store fails.
     pub async fn probe(&self, node: NodeId) -> Result<(), ArchiveError> {
-        self.put(&format!("probes/{node}"), Bytes::from_static(b"\n")).await
+        self.put(&format!("{PROBES}/{node}"), Bytes::from_static(b"\n")).await
+    }
+
+    /// Repeats each kind of request that was last denied, on objects without data. Some kinds are rare, so their
+    /// [denial](Traffic::denial) would outlast its cause.
+    pub async fn recheck_denials(&self, node: NodeId) {
+        for (operation, _) in Operation::ALL {
+            if self.location.traffic.lock()[operation as usize].denial.is_some() {
+                drop(match operation {
+                    Operation::Put => self.probe(node).await,
+                    Operation::Get => self.marker().await.map(drop),
+                    Operation::List => self.list(PROBES, "").await.map(drop),
+                    Operation::Delete => self.delete(&format!("{PROBES}/{node}")).await,
+                });
+            }
+        }
     }
 
     fn path(&self, name: &str) -> String {
@@ -352,3 +368,6 @@ impl Archive {
             .map_err(|why| self.unreadable(name, why))
     }
 }
+
+#[cfg(test)]
+mod tests;

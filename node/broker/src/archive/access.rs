@@ -70,9 +70,11 @@ impl ArchiveService {
         loop {
             ticks.tick().await;
             let state = member.metadata.state();
-            if state.archive().schedule.is_none() || state.nodes().count() < 2 {
+            let is_enabled = state.archive().schedule.is_some();
+            let is_due = is_enabled && probed_at.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL);
+            if !is_enabled || state.nodes().count() < 2 {
                 *member.healing.archive_error.lock() = None;
-            } else if probed_at.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL) {
+            } else if is_due {
                 let errors = archives(&member).traffic(Operation::Put).errors;
                 let writes = std::mem::replace(&mut put_errors, errors) < errors
                     || member.healing.archive_error.lock().is_some();
@@ -82,6 +84,11 @@ impl ArchiveService {
                 };
                 *member.healing.archive_error.lock() =
                     checked.err().map(|why| format!("it cannot use the archive: {why}"));
+            }
+            if is_due {
+                if let Ok(archive) = own_archive(&member) {
+                    _ = timeout(PROBE_TIMEOUT, archive.recheck_denials(member.identity.node)).await;
+                }
                 probed_at = Some(Instant::now());
             }
         }
