@@ -30,13 +30,20 @@ pub(crate) fn build(version: &str, is_macos: bool) -> Result<PathBuf, Error> {
     let mut settings = cc::Build::new();
     settings.cpp(true).opt_level(level).debug(false).warnings(false).inherit_rustflags(false);
     settings.flags(FLAGS.split(' ').chain(if is_macos { MACOS_FLAGS } else { LINUX_FLAGS }.split(' ')));
+    if !is_macos && env::var("CARGO_CFG_TARGET_ARCH")? == "aarch64" {
+        // For checksums. RocksDB checks at run time whether the CPU has these instructions.
+        settings.flag("-march=armv8-a+crc+crypto");
+    }
     let compiler = settings.try_get_compiler()?;
+    let about = compiler.to_command().arg("--version").env("LC_ALL", "C").output().map_err(|error| {
+        format!("cannot run the C++ compiler {}: {error}; install g++ or clang, or set CXX", compiler.path().display())
+    })?;
     let listed = fs::read_to_string("rocksdb_lib_sources.txt")?;
     let is_unused = |file: &str| UNUSED.lines().chain(["util/build_version.cc"]).any(|prefix| file.starts_with(prefix));
     let sources: Vec<&str> = listed.split_whitespace().filter(|file| !is_unused(file)).collect();
 
     let (mut inputs, out) = (DefaultHasher::new(), PathBuf::from(env::var("OUT_DIR")?));
-    (compiler.path(), compiler.args(), &sources).hash(&mut inputs);
+    (compiler.path(), about.stdout, compiler.args(), &sources).hash(&mut inputs);
     // TARGET_DIR/PROFILE/build/UNIT/out
     let shared = out.ancestors().nth(4).filter(|_| out.ancestors().nth(2).is_some_and(|of| of.ends_with("build")));
     let directory = shared.unwrap_or(&out).join(format!("rocksdb/{version}-O{level}-{:x}", inputs.finish()));
@@ -47,10 +54,6 @@ pub(crate) fn build(version: &str, is_macos: bool) -> Result<PathBuf, Error> {
     lock.lock()?;
     if library.exists() {
         return Ok(library);
-    }
-    if let Err(error) = compiler.to_command().arg("--version").output() {
-        let name = compiler.path().display();
-        return Err(format!("cannot run the C++ compiler {name}: {error}; install g++ or clang, or set CXX").into());
     }
 
     drop(fs::remove_dir_all(&work));
