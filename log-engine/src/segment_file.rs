@@ -57,7 +57,7 @@ enum Synced {
 
 /// The minimum number of bytes per page cache eviction, so that small writes do not each cost a system call.
 const EVICTION_BYTES_MIN: u64 = 1 << 20;
-/// The page cache drops whole pages only.
+/// The page cache drops whole pages only. A larger one that crosses the end of a range is dropped with the next range.
 const PAGE: u64 = 4096;
 
 impl SegmentFile {

@@ -7,7 +7,7 @@ use std::{
         Arc, OnceLock,
         atomic::{
             AtomicBool, AtomicU64,
-            Ordering::{Relaxed, Release},
+            Ordering::{Acquire, Relaxed, Release},
         },
     },
 };
@@ -178,7 +178,7 @@ impl Shared {
     /// Stops all work on the log's files, except writes queued already. Once this returns, no other thread changes
     /// them.
     pub(crate) fn close(&self) {
-        self.closed.store(true, Relaxed);
+        self.closed.store(true, Release);
         drop(self.work.write());
         let mut preparation = self.prepare();
         preparation.closed = true;
@@ -205,7 +205,7 @@ impl Shared {
     }
 
     pub(crate) fn is_closed(&self) -> bool {
-        self.closed.load(Relaxed)
+        self.closed.load(Acquire)
     }
 
     /// Locked during a repair: a log runs one at a time.

@@ -6,7 +6,10 @@
 //! unnecessary elections, not data loss. A replica starts an election only if its vote has not changed since the
 //! [`Ballot`] was read.
 
-use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{
+    sync::atomic::Ordering::{AcqRel, Acquire},
+    time::Duration,
+};
 
 use openraft::{
     ServerState,
@@ -192,7 +195,7 @@ impl RaftReplica {
 
     /// Makes this replica reject proposals while it leads without reaching a majority, or accept them again.
     pub fn mute(&self, muted: bool) {
-        if self.muted().swap(muted, Relaxed) != muted {
+        if self.muted().swap(muted, AcqRel) != muted {
             tracing::info!(replica = %self.id(), muted, "this leader has lost or regained contact with a majority");
         }
     }
@@ -200,7 +203,7 @@ impl RaftReplica {
     /// Returns true if this replica leads without reaching a majority: the others may have elected a new leader.
     #[must_use]
     pub fn is_muted(&self) -> bool {
-        self.muted().load(Relaxed)
+        self.muted().load(Acquire)
     }
 
     /// As the leader, retries unreachable replicas immediately instead of after their backoff.

@@ -6,7 +6,7 @@
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicU64, Ordering::Acquire},
     },
     time::Duration,
 };
@@ -31,7 +31,7 @@ pub(crate) fn start(
                 let metrics = metrics.borrow_watched();
                 (metrics.state, metrics.current_term)
             };
-            let leads = state == ServerState::Leader && abdicated.load(Relaxed) != term;
+            let leads = state == ServerState::Leader && abdicated.load(Acquire) != term;
             if state == ServerState::Shutdown || leads && raft.trigger().heartbeat().await.is_err() {
                 return;
             }

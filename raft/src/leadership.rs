@@ -5,7 +5,10 @@ use std::{
     io,
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
+        atomic::{
+            AtomicU64,
+            Ordering::{AcqRel, Release},
+        },
     },
     time::Duration,
 };
@@ -64,7 +67,7 @@ impl RaftReplica {
         let status = self.status();
         // Not the role: a leader whose log has failed counts as stopped, but Raft runs until its next write.
         if status.leader == Some(self.id()) {
-            self.abdicated().store(status.term, Relaxed);
+            self.abdicated().store(status.term, Release);
             self.notes().note(Change::Role);
             self.start_transfer(to);
         }
@@ -174,7 +177,7 @@ async fn transfer(
     }
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
-    if metrics.state == ServerState::Leader && metrics.current_term == term && abdicated.swap(term, Relaxed) != term {
+    if metrics.state == ServerState::Leader && metrics.current_term == term && abdicated.swap(term, AcqRel) != term {
         tracing::warn!(
             replica = %us,
             %to,

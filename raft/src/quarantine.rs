@@ -2,7 +2,7 @@
 //! usual, but does not lead, because other replicas can serve the damaged records. `repair` fetches those from its
 //! peers.
 
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::{AcqRel, Release};
 
 use openraft::{ServerState, async_runtime::watch::WatchReceiver};
 use quorate_cluster_config::ReplicaId;
@@ -18,7 +18,7 @@ impl RaftReplica {
     pub(crate) fn heed_damage(&self) {
         let damage = self.store().damage();
         let Some(damage) = damage else {
-            if self.damaged().swap(false, Relaxed) {
+            if self.damaged().swap(false, AcqRel) {
                 tracing::info!(
                     replica = %self.id(),
                     "the log of this replica has been repaired: it is eligible for leadership again"
@@ -27,7 +27,7 @@ impl RaftReplica {
             }
             return;
         };
-        self.damaged().store(true, Relaxed);
+        self.damaged().store(true, Release);
         let metrics = self.raft().metrics();
         let metrics = metrics.borrow_watched();
         let voters: Vec<ReplicaId> = metrics.membership_config.membership().voter_ids().collect();

@@ -4,7 +4,7 @@ use std::{
     io,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU64, Ordering::Acquire},
     },
     time::Duration,
 };
@@ -220,7 +220,7 @@ impl RaftReplica {
     /// The role to report. A leader whose transfer failed in this term counts as a follower, so that the others elect a new one.
     pub(crate) fn role_in(&self, state: ServerState, term: u64) -> Role {
         match Role::of(state) {
-            Role::Leader if self.abdicated.load(Relaxed) == term => Role::Follower,
+            Role::Leader if self.abdicated.load(Acquire) == term => Role::Follower,
             role => role,
         }
     }
@@ -268,7 +268,7 @@ impl RaftReplica {
             None => self.role_in(metrics.state, term),
         };
         let leader =
-            metrics.current_leader.filter(|leader| *leader != self.replica || self.abdicated.load(Relaxed) != term);
+            metrics.current_leader.filter(|leader| *leader != self.replica || self.abdicated.load(Acquire) != term);
         let leader_node = leader.and_then(|leader| metrics.membership_config.membership().get_node(&leader).copied());
         RaftStatus { role, term, leader, leader_node, failure, storage_full, damage: self.store.damage() }
     }
@@ -335,7 +335,7 @@ impl RaftReplica {
         proposal: Proposal,
         claim: impl Send + 'static,
     ) -> Result<ProposalResult, ProposeError> {
-        if self.muted.load(Relaxed) {
+        if self.muted.load(Acquire) {
             return Err(ProposeError::NotLeader { leader: None });
         }
         let (answer, result) = oneshot::channel();

@@ -7,7 +7,10 @@ use std::{
     ops::Range,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+        atomic::{
+            AtomicBool, AtomicU64,
+            Ordering::{AcqRel, Acquire, Relaxed, Release},
+        },
     },
 };
 
@@ -151,17 +154,17 @@ impl KeyIndex {
 
     /// Returns true once the index is damaged or no longer wanted.
     pub fn is_retired(&self) -> bool {
-        self.is_retired.load(Relaxed)
+        self.is_retired.load(Acquire)
     }
 
     /// Stops all further changes to its files.
     pub fn retire(&self) {
-        self.is_retired.store(true, Relaxed);
+        self.is_retired.store(true, Release);
     }
 
     /// Retires the index if the error of a read means that a file is lost.
     pub fn note_read_error(&self, error: &io::Error) {
-        if Shortage::of(error).is_none() && !self.is_retired.swap(true, Relaxed) {
+        if Shortage::of(error).is_none() && !self.is_retired.swap(true, AcqRel) {
             tracing::warn!(replica = %self.owner.replica, %error, "the key index is damaged; rebuilding it");
         }
     }

@@ -7,7 +7,7 @@ use std::{
         Arc,
         atomic::{
             AtomicBool, AtomicU64,
-            Ordering::{AcqRel, Acquire, Relaxed, Release},
+            Ordering::{AcqRel, Acquire, Release},
         },
         mpsc::{Receiver, RecvTimeoutError, Sender, channel},
     },
@@ -46,11 +46,11 @@ impl JournalStatus {
     }
 
     pub(super) fn fail(&self) {
-        self.has_failed.store(true, Relaxed);
+        self.has_failed.store(true, Release);
     }
 
     pub(crate) fn has_failed(&self) -> bool {
-        self.has_failed.load(Relaxed)
+        self.has_failed.load(Acquire)
     }
 
     /// Returns true if each log must sync its own file, or soon must, until the fault is fixed.
@@ -59,7 +59,7 @@ impl JournalStatus {
     }
 
     pub(super) fn is_stuck(&self) -> bool {
-        self.is_stuck.load(Relaxed)
+        self.is_stuck.load(Acquire)
     }
 
     pub(crate) fn contents(&self) -> MutexGuard<'_, Contents> {
@@ -242,6 +242,6 @@ fn run(work: &Receiver<Work>, status: &JournalStatus, options: &Arc<JournalOptio
         while let Some(rounds) = unsettled.pop_front_if(|rounds| rounds.touched.is_empty()) {
             status.needed_from.store(rounds.last + 1, Release);
         }
-        status.is_stuck.store(!(unsettled.is_empty() && closed.is_empty()), Relaxed);
+        status.is_stuck.store(!(unsettled.is_empty() && closed.is_empty()), Release);
     }
 }

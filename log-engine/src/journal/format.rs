@@ -16,7 +16,8 @@ use quorate_record::crc32c;
 
 use crate::format::{u32_at, u64_at};
 
-/// The alignment of rounds. A partial page write would force the kernel to read the page first.
+/// The alignment of rounds. A partial page write would force the kernel to read the page first. This size is part
+/// of the format, whatever the kernel's page size.
 pub(super) const PAGE: u64 = 4096;
 pub(super) const HEAD_SIZE: usize = 24;
 pub(super) const ROUND_HEAD_SIZE: usize = 48;

@@ -1,6 +1,11 @@
 //! The check that trimmed entries are gone from the files of a log.
 
-use std::{io, path::Path, sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{
+    io,
+    path::Path,
+    sync::atomic::Ordering::{Acquire, Release},
+    time::Duration,
+};
 
 use crate::{
     Log,
@@ -33,7 +38,7 @@ impl Log {
             }
             return Ok(false);
         }
-        if log.erased_below.load(Relaxed) >= first.number {
+        if log.erased_below.load(Acquire) >= first.number {
             return Ok(true);
         }
         // A repair that began before the trim may still write a copy of its segment.
@@ -50,7 +55,7 @@ impl Log {
         copies.try_for_each(|path| remove_if_present(vfs, path))?;
         // The maintenance thread may not have synced its removals yet.
         vfs.sync_directory(directory)?;
-        log.erased_below.fetch_max(first.number, Relaxed);
+        log.erased_below.fetch_max(first.number, Release);
         Ok(true)
     }
 }

@@ -5,7 +5,7 @@ use std::{
     ops::Range,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU64, Ordering::Acquire},
     },
     time::Duration,
 };
@@ -234,6 +234,6 @@ impl Member {
 
     /// Returns true if this node has just started and is still waiting for current metadata.
     pub(crate) fn awaits_metadata(&self) -> bool {
-        !self.is_current.load(Relaxed) && self.began.elapsed() < OLD_METADATA_AFTER
+        !self.is_current.load(Acquire) && self.began.elapsed() < OLD_METADATA_AFTER
     }
 }

@@ -12,7 +12,10 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, atomic::Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::Ordering::{Acquire, Release},
+    },
     time::Duration,
 };
 
@@ -31,10 +34,10 @@ const LEADERS_WAIT: Duration = Duration::from_secs(120);
 
 /// Returns the reason that a rolling restart must still wait for this node, if any.
 pub(super) fn missing(member: &Member) -> Option<String> {
-    if member.has_caught_up.load(Relaxed) {
+    if member.has_caught_up.load(Acquire) {
         return None;
     }
-    if !member.replicas.all_started() || !member.is_current.load(Relaxed) {
+    if !member.replicas.all_started() || !member.is_current.load(Acquire) {
         return Some("the node has not synchronized with its cluster since it started".to_owned());
     }
     if let Some(why) =
@@ -49,7 +52,7 @@ pub(super) fn missing(member: &Member) -> Option<String> {
     let own = member.replicas.statuses();
     match lagging(&own, &member.peer_statuses.up(), member.began.elapsed() < LEADERS_WAIT) {
         0 => {
-            member.has_caught_up.store(true, Relaxed);
+            member.has_caught_up.store(true, Release);
             None
         }
         count => Some(format!("{count} of {} replicas have not caught up with a leader yet", own.len())),

@@ -7,7 +7,7 @@ use std::{
     collections::BTreeMap,
     fmt,
     num::NonZeroUsize,
-    sync::{Arc, atomic::Ordering::Relaxed},
+    sync::{Arc, atomic::Ordering::AcqRel},
     time::{Duration, Instant},
 };
 
@@ -159,7 +159,7 @@ impl GroupConsumer {
             let shared = Arc::clone(self.shared());
             // Between the records of one fetch there is seldom other work, so skip it.
             let has_work = self.next_work_due().is_some_and(|due| due <= Instant::now())
-                || shared.has_news.swap(false, Relaxed)
+                || shared.has_news.swap(false, AcqRel)
                 || self.settings.binding.as_ref().is_some_and(Binding::must_rewind);
             if !has_work && let Some(record) = self.engine.take_ready() {
                 break record;

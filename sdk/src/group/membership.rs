@@ -4,7 +4,10 @@ use std::{
     collections::BTreeSet,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
+        atomic::{
+            AtomicBool,
+            Ordering::{Relaxed, Release},
+        },
     },
     time::{Duration, Instant},
 };
@@ -54,7 +57,7 @@ pub(super) struct Shared {
 
 impl Shared {
     pub(super) fn notify(&self) {
-        self.has_news.store(true, Relaxed);
+        self.has_news.store(true, Release);
         self.news.notify_one();
     }
 

@@ -12,7 +12,10 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc,
-        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
+        atomic::{
+            AtomicU64, AtomicUsize,
+            Ordering::{Acquire, Relaxed, Release},
+        },
     },
     time::Duration,
 };
@@ -196,7 +199,7 @@ impl ConnectionActivity {
         let since_ms = self.idle_since_ms.load(Relaxed);
         let idle = now.saturating_duration_since(self.connected_at + Duration::from_millis(since_ms));
         let is_silent = since_ms == 0;
-        let is_idle = self.requests.load(Relaxed) == 0 && idle >= if is_silent { SILENT_MAX } else { IDLE_MAX };
+        let is_idle = self.requests.load(Acquire) == 0 && idle >= if is_silent { SILENT_MAX } else { IDLE_MAX };
         is_idle.then_some((is_silent, idle))
     }
 }
@@ -207,7 +210,7 @@ impl Drop for ActiveRequest {
         activity
             .idle_since_ms
             .store(u64::try_from(activity.connected_at.elapsed().as_millis().max(1)).unwrap_or(u64::MAX), Relaxed);
-        activity.requests.fetch_sub(1, Relaxed);
+        activity.requests.fetch_sub(1, Release);
     }
 }
 

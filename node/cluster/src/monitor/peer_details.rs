@@ -1,6 +1,10 @@
 //! The additional listeners and machine details of the nodes, and the wait for all nodes to report after startup.
 
-use std::{collections::BTreeMap, sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::atomic::Ordering::{Acquire, Release},
+    time::Duration,
+};
 
 use quorate_cluster_config::{Address, Name, NodeId, version_text};
 use tokio::time::sleep;
@@ -72,9 +76,9 @@ impl Member {
     /// Waits until this node knows which other nodes are up, but at most until a few seconds after startup. Before
     /// that, it would report itself to clients as the only node.
     pub async fn meet_others(&self) {
-        while !self.peer_details.met.load(Relaxed) {
+        while !self.peer_details.met.load(Acquire) {
             if self.has_met_others() || self.peer_details.created.elapsed() >= MET_WITHIN {
-                self.peer_details.met.store(true, Relaxed);
+                self.peer_details.met.store(true, Release);
             } else {
                 sleep(POLL_INTERVAL).await;
             }
@@ -89,7 +93,7 @@ impl Member {
         };
         // Nodes that form a cluster know each other before they are registered, and restarted nodes have stale
         // metadata.
-        self.is_current.load(Relaxed)
+        self.is_current.load(Acquire)
             && self.directory.nodes().into_iter().all(|node| state.node(node).is_some() || state.is_shunned(node))
             && state.nodes().all(|row| is_met(row.id) || state.is_shunned(row.id))
     }

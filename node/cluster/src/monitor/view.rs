@@ -5,7 +5,7 @@ mod tests;
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
-    sync::{Arc, atomic::Ordering::Relaxed},
+    sync::{Arc, atomic::Ordering::Acquire},
 };
 
 use quorate_cluster_config::{NodeId, PartitionId, TopicId, TopicName, TopicOptions, limits};
@@ -235,7 +235,7 @@ impl Member {
         let placed = seen.iter().flat_map(|topic| &topic.partitions);
         let leaderless = partitions().zip(placed.clone()).filter(|(p, placed)| snapshot.is_leaderless(p, placed));
         // Immediately after a restart, the node only knows the previous leader.
-        let metadata_is_led = self.is_current.load(Relaxed) && snapshot.has_metadata_majority();
+        let metadata_is_led = self.is_current.load(Acquire) && snapshot.has_metadata_majority();
         let under_replicated = placed.filter(|placed| snapshot.is_under_replicated(placed)).count();
         let metadata_leader = match self.healing.is_withdrawn() {
             true => self.vitals().into_iter().find_map(|(node, vitals)| vitals.leads_metadata.then_some(node)),

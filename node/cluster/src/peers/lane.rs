@@ -5,7 +5,10 @@ use std::{
     io,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+        atomic::{
+            AtomicBool, AtomicU64,
+            Ordering::{AcqRel, Acquire, Relaxed, SeqCst},
+        },
     },
     time::Duration,
 };
@@ -81,7 +84,7 @@ impl Lane {
     }
 
     pub(crate) fn is_broken(&self) -> bool {
-        self.broken.load(Relaxed)
+        self.broken.load(Acquire)
     }
 
     /// Opens a session. Its number has never been used on this lane.
@@ -136,7 +139,7 @@ impl Lane {
 
     /// Ends all sessions by closing their response queues.
     fn fail(&self, error: &io::Error) {
-        if !self.broken.swap(true, Relaxed) {
+        if !self.broken.swap(true, AcqRel) {
             tracing::debug!(%error, "a lane to a peer broke");
         }
         self.lock().clear();

@@ -13,7 +13,10 @@ use std::{
     path::PathBuf,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
+        atomic::{
+            AtomicBool,
+            Ordering::{Acquire, Release},
+        },
     },
 };
 
@@ -162,12 +165,12 @@ impl Replicas {
 
     /// Records that each replica found at startup has been opened or has failed to start.
     pub(crate) fn set_started(&self) {
-        self.started.store(true, Relaxed);
+        self.started.store(true, Release);
     }
 
     /// Returns true once each replica found at startup has been opened or has failed to start.
     pub fn all_started(&self) -> bool {
-        self.started.load(Relaxed)
+        self.started.load(Acquire)
     }
 
     /// Returns true if a replica of one of these partitions is being opened.

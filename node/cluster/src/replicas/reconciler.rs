@@ -6,7 +6,7 @@
 
 use std::{
     collections::BTreeSet,
-    sync::{Arc, atomic::Ordering::Relaxed},
+    sync::{Arc, atomic::Ordering::Release},
     time::Duration,
 };
 
@@ -34,7 +34,7 @@ const FIRST_ENTRY_TIMEOUT: Duration = Duration::from_secs(4);
 /// It first waits until the local metadata is up to date. Otherwise replicas that were replaced while their nodes were
 /// down could restart and elect a leader among themselves.
 pub(crate) async fn reconcile(member: Arc<Member>) {
-    member.is_current.store(sync::confirm(&member).await, Relaxed);
+    member.is_current.store(sync::confirm(&member).await, Release);
     let records = loop {
         let records = member.replicas.records().clone();
         match tokio::task::spawn_blocking(move || records.all()).await {
@@ -66,7 +66,7 @@ pub(crate) async fn reconcile(member: Arc<Member>) {
             return;
         }
         // Only a current metadata leader can commit entries.
-        member.is_current.store(true, Relaxed);
+        member.is_current.store(true, Release);
     }
 }
 

@@ -3,7 +3,10 @@
 //! The log does not store the condition. The check holds for the entry because only this replica appends in its term, the
 //! proposal is bound to that term, and the batch's turn keeps other batches with the key from coming in between.
 
-use std::{ops::Range, sync::atomic::Ordering::Relaxed};
+use std::{
+    ops::Range,
+    sync::atomic::Ordering::{Acquire, Release},
+};
 
 use bytes::Bytes;
 use quorate_log_engine::{Frame, FrameKind};
@@ -54,12 +57,12 @@ impl PartitionReplica {
     ) -> Result<KeyCheck, LookupError> {
         loop {
             let term = self.term();
-            let is_settled = self.turns.settled_term.load(Relaxed) == term;
+            let is_settled = self.turns.settled_term.load(Acquire) == term;
             #[cfg(feature = "planted-bugs")]
             let is_settled = is_settled || PlantedBug::ConditionNotBoundToTerm.is_planted();
             if !is_settled {
                 self.raft.linearize().await?;
-                self.turns.settled_term.store(term, Relaxed);
+                self.turns.settled_term.store(term, Release);
             }
             // Plain batches with the key would wait behind the turn while the index is being built.
             self.view_key(&self.machine.now(), partitions, key).await?;
