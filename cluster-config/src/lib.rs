@@ -15,6 +15,8 @@
 //!
 //! This crate opens no sockets, and no files other than the configuration file.
 
+#![cfg_attr(not(feature = "load"), expect(dead_code, reason = "only the loader formats settings"))]
+
 mod access;
 mod address;
 mod bounds;
