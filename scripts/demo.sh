@@ -24,11 +24,14 @@ fi
 mkdir -p "$work"
 
 say "preparing the input file"
-# Only what this platform needs has been downloaded.
-host=$(rustc -vV | sed -n 's/^host: //p')
-sources=$(cargo metadata --format-version 1 --offline --filter-platform "$host" 2>/dev/null \
-    | grep -o '"manifest_path":"[^"]*librocksdb-sys[^"]*Cargo.toml"' | head -n 1 | cut -d'"' -f4)
-sources=${sources%/Cargo.toml}/rocksdb
+version=$(sed -n '/^name = "librocksdb-sys"/{n;s/version = "\(.*\)"/\1/p;}' "$(dirname "$0")/../Cargo.lock")
+cached=("${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"librocksdb-sys-$version/rocksdb")
+sources=${cached[0]}
+# For vendored sources only: cargo metadata also needs the dependencies of the tests, which the build has not downloaded.
+if [ ! -d "$sources" ]; then
+    manifest=$(cargo metadata --format-version 1 --offline | grep -o '"manifest_path":"[^"]*librocksdb-sys[^"]*' | cut -d'"' -f4) || true
+    sources=${manifest%/Cargo.toml}/rocksdb
+fi
 [ -d "$sources" ] || { echo "demo: cannot find the RocksDB sources in cargo's cache; run make demo again" >&2; exit 1; }
 (cd "$sources" && find . -name '*.cc' | sort | xargs cat) | awk '{ printf "%d\t%s\n", NR, $0 }' >"$work/lines.txt"
 lines=$(wc -l <"$work/lines.txt" | tr -d ' ')
@@ -78,5 +81,5 @@ cat <<NEXT
   quorate bench produce
   quorate local kill 2 --dir $work/cluster; quorate cluster health
 and stop it with
-  $quorate local stop --dir $work/cluster
+  $(printf %q "$quorate") local stop --dir $work/cluster
 NEXT
