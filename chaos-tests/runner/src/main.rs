@@ -74,7 +74,12 @@ fn run(args: &Args) -> Result<bool> {
     let (mut jobs, mut names, mut ignored_count) = (Vec::new(), Vec::new(), 0);
     for suite in &suites {
         let (tests, ignored) = suite.list()?;
-        ignored_count += ignored.iter().filter(|name| name.contains(&args.test)).count();
+        for name in ignored.iter().filter(|name| name.contains(&args.test)) {
+            ignored_count += 1;
+            if let Some(reason) = suite.ignore_reason(name) {
+                println!("skipped: {} {name}: {reason}", suite.name);
+            }
+        }
         for name in tests.into_iter().filter(|name| name.contains(&args.test)) {
             let full_name = format!("{} {name}", suite.name);
             let mode = modes::of(&full_name);

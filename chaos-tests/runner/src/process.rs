@@ -58,7 +58,11 @@ pub(crate) fn find_scheduler() -> Result<PathBuf, String> {
         return Err("it needs 64-bit Linux with glibc".to_owned());
     }
     let runner = env::current_exe().map_err(|error| error.to_string())?;
-    let library = runner.with_file_name(LIBRARY);
+    // `cargo test` leaves the library in `deps/`. Only `cargo build` also puts it beside the programs.
+    let places = [runner.with_file_name("deps").join(LIBRARY), runner.with_file_name(LIBRARY)];
+    let Some(library) = places.into_iter().find(|path| path.is_file()) else {
+        return Err(format!("{LIBRARY} is not in the same directory as {}", runner.display()));
+    };
     let mut probe = Command::new(&runner);
     preload(probe.arg("--version"), &library, 0);
     let said = probe.output().map_err(|error| error.to_string())?.stderr;

@@ -175,4 +175,11 @@ impl Suite {
         tests.retain(|name| !ignored.contains(name));
         Ok((tests, ignored))
     }
+
+    /// Returns the reason in the `ignore` attribute of an ignored test. The list of tests does not include it.
+    pub(crate) fn ignore_reason(&self, name: &str) -> Option<String> {
+        let output = Command::new(&self.program).args(["--exact", name, "--color", "never"]).output().ok()?;
+        let printed = String::from_utf8(output.stdout).ok()?;
+        printed.split_once("... ignored, ")?.1.lines().next().map(str::to_owned)
+    }
 }

@@ -11,7 +11,7 @@ const TESTS: &str = r#"
 #[test] fn case_passes() {}
 #[test] fn case_panics() { panic!("the reason") }
 #[test] fn case_exits_early() { std::process::exit(0) }
-#[test] #[ignore] fn case_is_ignored() {}
+#[test] #[ignore = "needs luck"] fn case_is_ignored() {}
 #[test] fn differs_between_runs() { if std::fs::create_dir("seen").is_ok() { std::thread::yield_now() } }
 "#;
 
@@ -40,6 +40,7 @@ fn failures_are_counted_and_print_the_command_that_repeats_them() {
 
     check(runner, "--test case_passes", 0, &["1 passed, 0 failed, 0 skipped"]);
     check(runner, "--test case_", 1, &["1 passed, 2 failed, 1 skipped", "the reason", "exited before the test ended"]);
+    check(runner, "--test case_", 1, &["skipped: node/tests/sample case_is_ignored: needs luck\n"]);
     check(runner, "--test misspelled", 2, &["no selected test"]);
     check(runner, "--suite node/tests/misspelled", 2, &["is not a test suite"]);
     check(runner, "--seed 1", 2, &["modes.rs matches no test"]);

@@ -7,7 +7,6 @@ use std::{
     collections::{BTreeSet, HashSet},
     env,
     io::Read,
-    path::Path,
     process::Command,
     sync::{Mutex, mpsc},
     thread,
@@ -29,7 +28,8 @@ fn scheduled(seed: u64, late: bool, workload: fn()) -> (Option<i32>, String) {
         workload();
         std::process::exit(0);
     }
-    let library = Path::new(env!("CARGO_BIN_EXE_quorate-test-runner")).with_file_name("libquorate_scheduler.so");
+    // In `deps/`, because `cargo test` does not put it beside the programs.
+    let library = env::current_exe().unwrap().with_file_name("libquorate_scheduler.so");
     assert!(library.is_file(), "{} is missing: run `make build`", library.display());
     let mut child = Command::new(env::current_exe().unwrap());
     child.args(["--exact", thread::current().name().unwrap(), "--nocapture"]).env("IS_CHILD", "1");
