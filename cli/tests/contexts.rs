@@ -133,6 +133,7 @@ fn the_doctor_ignores_the_soft_limit_of_open_files() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux: /proc")]
 fn a_machine_is_looked_at_and_memory_is_no_disk() {
     let config = tempfile::tempdir().unwrap();
     let found = run(config.path(), &["doctor", "--dir", "/proc", "--output", "json"], &[]);

@@ -234,7 +234,12 @@ fn a_file_in_another_format_is_named_with_the_command_that_converts_it() {
         let warned = text(local.run(&["produce", "orders"], file).stderr);
         let refused = local.refused(&["produce", "orders", "--format", "json"], file);
         for message in [warned, refused] {
-            assert_eq!(text(local.paste(support::recommended(&message, " "), file)), lines, "{message}");
+            let command = support::recommended(&message, " ");
+            if command.contains("jq ") && Command::new("jq").arg("--version").output().is_err() {
+                println!("skipped: jq is not installed");
+                continue;
+            }
+            assert_eq!(text(local.paste(command, file)), lines, "{message}");
         }
         let explicit = text(local.run(&["produce", "orders", "--format", "lines"], file).stderr);
         assert!(!explicit.contains("looks like"), "{explicit}");

@@ -123,7 +123,7 @@ fn producers_that_wait_side_by_side_have_a_record_in_flight_each() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux: /proc")]
 fn bench_follow_measures_arrivals_and_then_the_quiet() {
     let local = Local::start();
     let status: serde_json::Value =

@@ -51,7 +51,7 @@ fn programs_get_what_a_node_said() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux: script from util-linux")]
 fn records_are_exact_in_a_pipe_and_readable_on_a_terminal() {
     let local = Local::start();
     local.ok(&["topic", "create", "orders"], b"");
@@ -66,7 +66,7 @@ fn records_are_exact_in_a_pipe_and_readable_on_a_terminal() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux: script from util-linux")]
 fn headers_are_bold_and_logs_readable_on_a_terminal() {
     let local = local();
     local.ok(&["topic", "create", "orders"], b"");

@@ -116,8 +116,6 @@ async fn clients_read_the_topics_of_the_cluster_itself_and_change_nothing_there(
     assert_eq!(code(api.fetch(within(), fetch).await.unwrap().map(drop)), Ok(()));
 }
 
-/// Only Linux has more than one loopback address.
-#[cfg(target_os = "linux")]
 mod peer_port {
     use std::net::SocketAddr;
 
@@ -142,6 +140,7 @@ mod peer_port {
     }
 
     #[tokio::test(flavor = "multi_thread")]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux: a second loopback address")]
     async fn one_address_does_not_keep_nodes_from_the_peer_port() {
         let cluster = Cluster::start(1).await.unwrap();
         let nodes = cluster.client().await.unwrap().cluster_info().await.unwrap().nodes;

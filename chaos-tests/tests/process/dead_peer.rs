@@ -9,6 +9,7 @@ const PARTITIONS: u32 = 3;
 const PROCESSOR_SHARE_MAX: f64 = 0.25;
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux: /proc")]
 async fn a_dead_node_costs_the_idle_others_little() {
     let _alone = alone().await;
     let mut cluster = Cluster::start(NodeKind::Shipped, 3).await;

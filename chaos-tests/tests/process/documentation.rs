@@ -78,6 +78,13 @@ const PRELUDE: &str = r#"
 set -o pipefail
 trap 'echo "$? $BASH_COMMAND" >>"$failures"' ERR
 trap 'kill $(jobs -p) 2>/dev/null || :' EXIT
+if ! command -v jq >/dev/null; then
+    jq() { cat >/dev/null; echo "skipped: jq is not installed"; }
+fi
+# BSD cp has no -u. The page names this alternative.
+if ! cp --version 2>/dev/null | grep coreutils >/dev/null; then
+    cp() { if [ "$1" = -au ]; then rsync "$@"; else command cp "$@"; fi; }
+fi
 spelled() { "$@" --help >/dev/null; }
 example() { [ -f "$project/sdk/cookbook/examples/$1.rs" ]; }
 lose() {

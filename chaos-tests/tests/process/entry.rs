@@ -271,8 +271,9 @@ fn a_reachable_cluster_without_authentication_accepts_only_private_addresses_unt
         return;
     }
     let fixture = Fixture::new();
-    let bin = binary("quorate-node").parent().unwrap().display().to_string();
-    let script = format!("cd {} && bin={bin}\n{REACHABLE}", fixture.0.path().display());
+    let quoted = |path: &Path| quorate_cluster_config::shell_quoted(path.to_str().unwrap());
+    let bin = quoted(binary("quorate-node").parent().unwrap());
+    let script = format!("cd {} && bin={bin}\n{REACHABLE}", quoted(fixture.0.path()));
     let code = netns::enter("bash".as_ref(), &["-c".into(), script.into()]).unwrap();
     let read = |name: &str| fs::read_to_string(fixture.0.path().join(name)).unwrap_or_default();
     let said = ["log", "last"].map(read).join("\n");

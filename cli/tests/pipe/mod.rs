@@ -20,7 +20,7 @@ fn start(nodes: &str, input: &str) -> Local {
 fn a_batch_whose_command_fails_commits_nothing() {
     let local = start("1", "k:a\nk:b\nk:bad\nk:c");
     for (command, why) in [
-        ("-- sed /bad/q3", "exited with code 3"),
+        ("-- awk 1;/bad/{exit(3)}", "exited with code 3"),
         ("--command-timeout 100ms -- sleep 600", "did not finish"),
         ("-- yes", "more than 64 MiB"),
         ("-- seq 1000001", "more than 1000000 lines"),
@@ -32,13 +32,16 @@ fn a_batch_whose_command_fails_commits_nothing() {
         assert!(error.contains("offsets 0 to 3 of partition 0") && error.contains(why), "{error}");
     }
     assert_eq!(text(&local, "consume out"), "");
-    assert!(failure(&local, 1, "pipe in out --group app --batch-records 2 -- sed /bad/q3").contains("offsets 2 to 3"));
+    assert!(
+        failure(&local, 1, "pipe in out --group app --batch-records 2 -- awk 1;/bad/{exit(3)}")
+            .contains("offsets 2 to 3")
+    );
     assert_eq!(text(&local, "consume out"), "a\nb\n");
-    text(&local, "pipe in out --group app --dead-letter dead -- sed /bad/q3");
+    text(&local, "pipe in out --group app --dead-letter dead -- awk 1;/bad/{exit(3)}");
     assert_eq!(text(&local, "consume out"), "a\nb\nc\n");
     assert_eq!(
         text(&local, "consume dead --format %k:%v:%h"),
-        "k:bad:from=test,quorate-source=in/0@2,quorate-error=sed exited with code 3"
+        "k:bad:from=test,quorate-source=in/0@2,quorate-error=awk exited with code 3"
     );
     assert_eq!(json(&local, "pipe in out --group app")["records_read"], 0);
 }

@@ -101,7 +101,6 @@ impl Local {
 
     /// Returns what `quorate` prints to stdout and stderr on a terminal. Needs `script` from util-linux to create the
     /// terminal.
-    #[cfg(target_os = "linux")]
     pub(crate) fn on_terminal(&self, arguments: &[&str]) -> String {
         let quoted = |word: &str| format!("'{}'", word.replace('\'', r"'\''"));
         let mut line = vec![quoted(program().to_str().unwrap())];
