@@ -11,10 +11,8 @@ COMMIT = $(shell packaging/commit.sh)
 export CARGO
 # The user's own rustc wrapper, such as sccache: scripts/rustc-for-tests.sh calls it.
 export NEXT_RUSTC_WRAPPER := $(if $(findstring rustc-for-tests,$(RUSTC_WRAPPER)),,$(RUSTC_WRAPPER))
-# Earlier commits generated this file. It would disable the build of RocksDB.
-$(shell grep -qs 'raft/rocksdb/configure.sh' .cargo/config.toml && rm .cargo/config.toml)
 
-.PHONY: demo test test-late kafka-clients http console s3 install simulate chaos chaos-tests planted soak verify lint-scripts fix expectations \
+.PHONY: demo test test-late kafka-clients http console weed s3 install simulate chaos chaos-tests planted soak verify lint-scripts fix expectations \
 	api check-targets mixed-versions build build-times programs optimized simulator rocksdb-bindings help
 
 help:
@@ -85,11 +83,11 @@ console: programs
 	@PYTHONPATH="$(TARGET)/axe" http/tests/browser/run.py "$(BIN)" $(PICTURES)
 
 WEED ?= $(TARGET)/seaweedfs/bin/weed
-$(TARGET)/seaweedfs/bin/weed:
-	@command -v micromamba >/dev/null || { echo "micromamba is not installed; install it, or set WEED to SeaweedFS's program" >&2; exit 1; }
-	micromamba create --yes --quiet --prefix "$(abspath $(TARGET))/seaweedfs" --channel conda-forge seaweedfs=4.18
+weed:
+	@[ -x "$(WEED)" ] || command -v micromamba >/dev/null || { echo "micromamba is not installed; install it, or set WEED to SeaweedFS's program" >&2; exit 1; }
+	@[ -x "$(WEED)" ] || micromamba create --yes --quiet --prefix "$$(mkdir -p "$(TARGET)" && cd "$(TARGET)" && pwd)/seaweedfs" --channel conda-forge seaweedfs=4.18
 
-s3: programs $(WEED)
+s3: programs weed
 	@command -v kcat >/dev/null || { apt-get update -qq && apt-get install -y -qq kcat; }
 	@archive/s3/tests/server.py "$(BIN)" "$(WEED)"
 

@@ -26,7 +26,7 @@ bench-keys: optimized
 bench-jobs: optimized
 	@scripts/bench-jobs.sh "$(OPTIMIZED)"
 
-bench-archive: optimized $(WEED)
+bench-archive: optimized weed
 	$(CARGO) build --release --locked $(PROGRAMS) --example age-archive
 	@scripts/bench-archive.py "$(OPTIMIZED)" "$(WEED)"
 
