@@ -49,6 +49,12 @@ pub(super) async fn run(
     let mut group = ProcessGroup(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
     let (mut stdin, stdout) =
         child.stdin.take().zip(child.stdout.take()).ok_or_else(|| fatal(io::ErrorKind::BrokenPipe.into()))?;
+    // With the default of 64 KiB, the two processes wake each other dozens of times per batch. A user's quota may prevent it.
+    #[cfg(target_os = "linux")]
+    {
+        _ = rustix::pipe::fcntl_setpipe_size(&stdin, input.len().clamp(64 << 10, 1 << 20));
+        _ = rustix::pipe::fcntl_setpipe_size(&stdout, input.len().clamp(64 << 10, 1 << 20));
+    }
     // A command need not read all of its input: only its exit status counts.
     let write = async move { Ok(stdin.write_all(input).await) };
     let read = async {

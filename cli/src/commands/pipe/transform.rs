@@ -164,7 +164,7 @@ impl Transform<'_> {
             Some((program, arguments)) => {
                 let printed =
                     command::run(program, arguments, &self.input(records)?, self.args.command_timeout).await?;
-                self.parse(printed).map_err(BatchError::Rejected)?
+                self.parse(printed, records.len()).map_err(BatchError::Rejected)?
             }
         };
         results.iter().try_for_each(|result| self.target.check(result))?;
@@ -176,7 +176,8 @@ impl Transform<'_> {
     }
 
     fn input(&self, records: &[ConsumedRecord]) -> Result<Vec<u8>, BatchError> {
-        let (topic, mut input) = (&self.args.source.to_string(), Vec::new());
+        let topic = &self.args.source.to_string();
+        let mut input = Vec::with_capacity(records.iter().map(|consumed| size(&consumed.record)).sum());
         for &ConsumedRecord { partition, offset, ref record, .. } in records {
             if self.has_lines() && record.value.as_ref().is_some_and(|value| value.contains(&b'\n')) {
                 return Err(BatchError::Rejected(format!(
@@ -190,11 +191,11 @@ impl Transform<'_> {
         Ok(input)
     }
 
-    fn parse(&self, mut printed: Bytes) -> Result<Vec<Record>, String> {
+    fn parse(&self, mut printed: Bytes, expected_count: usize) -> Result<Vec<Record>, String> {
         if !self.has_lines() && Encoding::of(&printed, true).is_some_and(|encoding| encoding != Encoding::Unmarked) {
             printed = decode_text(&printed).map_err(|error| format!("the output is not text: {error}"))?.into();
         }
-        let (now_ms, mut results) = (now_ms(), Vec::new());
+        let (now_ms, mut results) = (now_ms(), Vec::with_capacity(expected_count));
         for number in 1..=LINES_MAX {
             // It cannot fail, and is much faster than a search by bytes.
             let length = std::io::BufRead::skip_until(&mut &printed[..], b'\n').unwrap_or_default();
