@@ -70,6 +70,19 @@ fn a_group_whose_unread_records_are_all_deleted_is_told() {
     assert_eq!(json(&local, "pipe in out --group app")["records_read"], 0);
 }
 
+#[test]
+fn a_pipe_that_gives_up_names_the_lasting_fault() {
+    let local = start("1", "k:a");
+    let script = local.dir().join("command");
+    let (program, dir) = (crate::support::program().display(), local.dir());
+    std::fs::write(&script, format!("cat; '{program}' local kill 1 --dir '{}' >&2", dir.display())).unwrap();
+    let line = format!("pipe in out --group app --follow --timeout 2s -- sh {}", script.display());
+    let output = local.spawn(&line).wait_with_output().unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{errors}");
+    assert!(errors.contains("retrying") && errors.lines().last().unwrap().contains("could be reached"), "{errors}");
+}
+
 /// `QUORATE_PIPE_KILLS` selects a longer run, and is its seed.
 #[test]
 fn each_result_is_written_once_while_pipes_commands_and_nodes_are_killed() {

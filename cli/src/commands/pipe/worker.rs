@@ -40,6 +40,8 @@ pub(super) struct Worker<'a> {
     left: (u64, Instant),
     /// The size limit of the next transaction. It shrinks if they time out, as under a quota.
     round_bytes: usize,
+    /// The first of the current transient failures. Later ones may only be its consequences.
+    cause: Option<Failure>,
     totals: PipedView,
 }
 
@@ -66,6 +68,7 @@ impl<'a> Worker<'a> {
             ends,
             left: (0, Instant::now()),
             round_bytes: ROUND_BYTES,
+            cause: None,
             totals: PipedView::default(),
         })
     }
@@ -91,20 +94,24 @@ impl<'a> Worker<'a> {
                 processed = self.process(&mut outputs) => processed,
             };
             let has_records = !outputs.is_empty();
-            let is_done = match self.commit(outputs).await.and(processed) {
+            let committed = self.commit(outputs).await;
+            // An empty round cannot commit if its poll has failed to return to the committed offsets.
+            let round = if has_records { committed.and(processed) } else { processed.and(committed) };
+            let is_done = match round {
                 Ok(()) if !follows => self.is_done(timeout).await,
                 round => round.map(|()| false),
             };
             match is_done {
                 Ok(true) => return Ok(()),
-                Ok(false) if has_records || failed_at.elapsed() > QUIET_TIME => failures = 0,
+                Ok(false) if has_records || failed_at.elapsed() > QUIET_TIME => (failures, self.cause) = (0, None),
                 Ok(false) => {}
                 Err(failure) if failure.is_retryable() && failures < FAILURES_MAX => {
                     warn(&format!("{failure}; retrying"));
+                    self.cause.get_or_insert(failure);
                     (failures, failed_at) = (failures + 1, Instant::now());
                     tokio::time::sleep(FIRST_WAIT * failures).await;
                 }
-                Err(failure) => return Err(failure),
+                Err(failure) => return Err(self.cause.take().filter(|_| failure.is_retryable()).unwrap_or(failure)),
             }
         }
     }
@@ -198,6 +205,9 @@ impl<'a> Worker<'a> {
         if left != self.left.0 {
             self.left = (left, Instant::now());
         } else if left > 0 && self.left.1.elapsed() > timeout + args.transaction_timeout + runs * args.command_timeout {
+            if let Some(cause) = &self.cause {
+                return Err(Failure::message(format!("the group makes no progress: {cause}")));
+            }
             let group = last_argument(&args.group);
             return Err(Failure::message(format!(
                 "the group makes no progress, check `quorate group describe {group}` or add --follow to wait"
