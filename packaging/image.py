@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Makes the container image of a node from nothing but its programs, their libraries and CA certificates: no shell, no package manager.
 
-    packaging/image.py TREE VERSION ARCHIVE
+    packaging/image.py TREES VERSION ARCHIVE
+
+TREES has a directory for each architecture, named x86_64 or aarch64.
 
 The archive is one of OCI that `docker load` reads as well. Image builders write random names of containers into it, so that no two were
 equal. The image in it has Docker's media types: OCI's own have no health check, and with them Podman ignores it.
@@ -24,6 +26,8 @@ USER = 65532
 DATA_DIR = "var/lib/quorate"
 SECOND = 10**9
 MANIFEST = "application/vnd.docker.distribution.manifest.v2+json"
+LIST = "application/vnd.docker.distribution.manifest.list.v2+json"
+ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 ACCOUNTS = {
     "etc/passwd": f"root:x:0:0::/:/\nquorate:x:{USER}:{USER}::/{DATA_DIR}:/\n",
     "etc/group": f"root:x:0:\nquorate:x:{USER}:\n",
@@ -66,7 +70,8 @@ def files(tree: Path) -> dict[str, bytes]:
     programs = [tree / "bin" / name for name in ("quorate", "quorate-node")]
     found = {f"usr/bin/{program.name}": program.read_bytes() for program in programs}
     # The loader and the libraries stay where the programs look for them.
-    needed = subprocess.run(["ldd", *programs], check=True, capture_output=True, text=True).stdout
+    ldd = ["ldd"] if tree.name == os.uname().machine else [f"qemu-{tree.name}-static", "-E", "LD_TRACE_LOADED_OBJECTS=1"]
+    needed = "".join(subprocess.check_output([*ldd, program], text=True) for program in programs)
     found |= {library.lstrip("/"): Path(library).read_bytes() for library in re.findall(r"/\S+\.so\S*", needed)}
     found["etc/ssl/certs/ca-certificates.crt"] = authorities()
     licences = {name: tree / "share/doc/quorate" / name for name in ("LICENSE", "licences.txt")}
@@ -92,22 +97,13 @@ def pack(contents: dict[str, bytes], time: int, directories: dict[str, tuple[int
     return packed.getvalue()
 
 
-def image(tree: Path, version: str, time: int) -> dict[str, bytes]:
+def image(trees: Path, version: str, time: int) -> dict[str, bytes]:
     """The files of the archive, by path."""
-    layer = pack(files(tree), time, {"tmp": (0o1777, 0), DATA_DIR: (0o750, USER)})
     created = datetime.fromtimestamp(time, timezone.utc).isoformat()
     labels = {"org.opencontainers.image.version": version, "org.opencontainers.image.licenses": "Apache-2.0"}
-    config = {
-        "architecture": "amd64",
-        "os": "linux",
-        "created": created,
-        "config": CONFIG | {"Labels": labels},
-        "rootfs": {"type": "layers", "diff_ids": ["sha256:" + hashlib.sha256(layer).hexdigest()]},
-        "history": [{"created": created, "created_by": "packaging/image.py"}],
-    }
     blobs: dict[str, bytes] = {}
 
-    def blob(kind: str, content: bytes) -> dict[str, str | int]:
+    def blob(kind: str, content: bytes) -> dict[str, Any]:
         digest = hashlib.sha256(content).hexdigest()
         blobs[f"blobs/sha256/{digest}"] = content
         return {"mediaType": kind, "digest": f"sha256:{digest}", "size": len(content)}
@@ -115,16 +111,34 @@ def image(tree: Path, version: str, time: int) -> dict[str, bytes]:
     def text(value: Any) -> bytes:
         return json.dumps(value, sort_keys=True).encode()
 
-    of_layer = blob("application/vnd.docker.image.rootfs.diff.tar.gzip", gzip.compress(layer, mtime=0))
-    of_config = blob("application/vnd.docker.container.image.v1+json", text(config))
-    manifest = {"schemaVersion": 2, "mediaType": MANIFEST, "config": of_config, "layers": [of_layer]}
-    of_manifest = blob(MANIFEST, text(manifest))
+    manifests: list[dict[str, Any]] = []
+    # For Docker's classic image store, in which a tag has one architecture.
+    classic: list[dict[str, Any]] = []
+    for machine, architecture in ARCHITECTURES.items():
+        if not (trees / machine).is_dir():
+            continue
+        layer = pack(files(trees / machine), time, {"tmp": (0o1777, 0), DATA_DIR: (0o750, USER)})
+        system = {"architecture": architecture, "os": "linux"}
+        config = system | {
+            "created": created,
+            "config": CONFIG | {"Labels": labels},
+            "rootfs": {"type": "layers", "diff_ids": ["sha256:" + hashlib.sha256(layer).hexdigest()]},
+            "history": [{"created": created, "created_by": "packaging/image.py"}],
+        }
+        of_layer = blob("application/vnd.docker.image.rootfs.diff.tar.gzip", gzip.compress(layer, mtime=0))
+        of_config = blob("application/vnd.docker.container.image.v1+json", text(config))
+        manifest = {"schemaVersion": 2, "mediaType": MANIFEST, "config": of_config, "layers": [of_layer]}
+        manifests.append(blob(MANIFEST, text(manifest)) | {"platform": system})
+        config_path, layer_path = (f"blobs/sha256/{of['digest'][7:]}" for of in (of_config, of_layer))
+        tag = f"quorate:{version}-{architecture}" if classic else f"quorate:{version}"
+        classic.append({"Config": config_path, "RepoTags": [tag], "Layers": [layer_path]})
+
+    of_list = blob(LIST, text({"schemaVersion": 2, "mediaType": LIST, "manifests": manifests}))
     name = {"org.opencontainers.image.ref.name": version, "io.containerd.image.name": f"docker.io/library/quorate:{version}"}
-    path = {key: f"blobs/sha256/{str(of['digest'])[7:]}" for key, of in (("config", of_config), ("layer", of_layer))}
     return blobs | {
         "oci-layout": text({"imageLayoutVersion": "1.0.0"}),
-        "index.json": text({"schemaVersion": 2, "manifests": [of_manifest | {"annotations": name}]}),
-        "manifest.json": text([{"Config": path["config"], "RepoTags": [f"quorate:{version}"], "Layers": [path["layer"]]}]),
+        "index.json": text({"schemaVersion": 2, "manifests": [of_list | {"annotations": name}]}),
+        "manifest.json": text(classic),
     }
 
 
@@ -132,9 +146,9 @@ def main() -> None:
     """Writes the archive."""
     if len(sys.argv) != 4:
         sys.exit(__doc__)
-    tree, version, archive = sys.argv[1:]
+    trees, version, archive = sys.argv[1:]
     time = int(os.environ.get("SOURCE_DATE_EPOCH", "0"))
-    Path(archive).write_bytes(pack(image(Path(tree), version, time), time))
+    Path(archive).write_bytes(pack(image(Path(trees), version, time), time))
 
 
 if __name__ == "__main__":

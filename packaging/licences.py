@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Prints the licences of all that quorate and quorate-node contain: crates, the C and C++ code in them, and the C++ library.
 
-    packaging/licences.py
+    packaging/licences.py x86_64|aarch64
 """
 
 import json
@@ -19,10 +19,10 @@ NAMES = re.compile(r"(un)?licen[cs]e|copying|notice", re.IGNORECASE)
 CXX_LIBRARY = Path("/usr/share/doc/gcc-12-base/copyright")
 
 
-def linked() -> list[dict[str, Any]]:
+def linked(arch: str) -> list[dict[str, Any]]:
     """The packages of others that the programs link, sorted."""
     command = [os.environ.get("CARGO", "cargo"), "metadata", "--format-version=1", "--locked"]
-    command.append("--filter-platform=x86_64-unknown-linux-gnu")
+    command.append(f"--filter-platform={arch}-unknown-linux-gnu")
     metadata = json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
     packages = {package["id"]: package for package in metadata["packages"]}
     nodes = {node["id"]: node for node in metadata["resolve"]["nodes"]}
@@ -51,8 +51,10 @@ def texts(root: Path) -> list[str]:
 
 def main() -> None:
     """Prints each text once, under the names of the crates that have it."""
+    if len(sys.argv) != 2:
+        sys.exit(__doc__)
     by_text: dict[str, list[str]] = {}
-    for package in linked():
+    for package in linked(sys.argv[1]):
         title = f"{package['name']} {package['version']} ({package['license'] or 'see below'})"
         for text in texts(Path(package["manifest_path"]).parent) or [f"{package['repository']} has the text."]:
             by_text.setdefault(text, []).append(title)

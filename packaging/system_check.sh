@@ -25,7 +25,8 @@ machine() {
     local name=$1 place=$work/$1 network=(--private-network)
     mkdir -p "$place/new" "$place/changes" "$place/root"
     mount -t overlay -o "lowerdir=$cache,upperdir=$place/new,workdir=$place/changes" overlay "$place/root"
-    cp "$dist"/*.deb "$dist"/*-linux.tar.gz "$scripts/../first_use.sh" "$work/as_service.sh" "$scripts/${name%-*}.sh" "$place/root/root/"
+    cp "$dist"/*_"$(dpkg --print-architecture)".deb "$dist"/*-"$(uname -m)"-linux.tar.gz \
+        "$scripts/../first_use.sh" "$work/as_service.sh" "$scripts/${name%-*}.sh" "$place/root/root/"
     echo "$name" >"$place/root/etc/hostname"
     cat >"$place/root/etc/systemd/system/check.service" <<UNIT
 [Service]

@@ -1,10 +1,11 @@
 #!/bin/sh
 # Lays out what the archive, the packages and the image contain.
 #
-#   packaging/tree.sh PROGRAMS_DIR TREE
+#   packaging/tree.sh PROGRAMS_DIR TREE x86_64|aarch64
 set -eu
 cd "$(dirname "$0")/.."
-programs=$1 tree=$2
+programs=$1 tree=$2 arch=$3 run=env
+if [ "$arch" != "$(uname -m)" ]; then run=qemu-$arch-static; fi
 export LC_ALL=C.UTF-8
 
 rm -rf "$tree"
@@ -13,13 +14,13 @@ mkdir -p "$tree/bin" "$tree/share/man/man1" "$tree/share/man/man5" "$tree/share/
     "$tree/share/zsh/site-functions" "$tree/share/fish/vendor_completions.d"
 install -m 755 "$programs/quorate" "$programs/quorate-node" "$tree/bin/"
 
-"$tree/bin/quorate" completions bash >"$tree/share/bash-completion/completions/quorate"
-"$tree/bin/quorate" completions zsh >"$tree/share/zsh/site-functions/_quorate"
-"$tree/bin/quorate" completions fish >"$tree/share/fish/vendor_completions.d/quorate.fish"
-"$tree/bin/quorate" man "$tree/share/man/man1"
+"$run" "$tree/bin/quorate" completions bash >"$tree/share/bash-completion/completions/quorate"
+"$run" "$tree/bin/quorate" completions zsh >"$tree/share/zsh/site-functions/_quorate"
+"$run" "$tree/bin/quorate" completions fish >"$tree/share/fish/vendor_completions.d/quorate.fish"
+"$run" "$tree/bin/quorate" man "$tree/share/man/man1"
 # The page of the program has this name, too. That of the group of commands only lists them.
 rm "$tree/share/man/man1/quorate-node.1"
-"$tree/bin/quorate-node" man "$tree/share/man/man8"
+"$run" "$tree/bin/quorate-node" man "$tree/share/man/man8"
 packaging/settings.py man docs/reference/configuration.md >"$tree/share/man/man5/quorate-node.toml.5"
 
 packaging/settings.py toml docs/reference/configuration.md >"$tree/etc/quorate/node.toml"
@@ -30,5 +31,5 @@ mkdir -p "$tree/share/quorate/monitoring"
 cp packaging/compose.yaml "$tree/share/quorate/"
 cp -r packaging/monitoring/alerts.yaml packaging/monitoring/prometheus.yaml packaging/monitoring/grafana "$tree/share/quorate/monitoring/"
 install -m 644 LICENSE CHANGELOG.md "$tree/share/doc/quorate/"
-packaging/licences.py >"$tree/share/doc/quorate/licences.txt"
+packaging/licences.py "$arch" >"$tree/share/doc/quorate/licences.txt"
 chmod -R u=rwX,go=rX "$tree"

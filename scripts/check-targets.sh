@@ -1,12 +1,22 @@
 #!/usr/bin/env bash
-# Type-checks the workspace for macOS and the SDK for Windows, on Linux, and checks the GitHub workflows. Nothing is linked or run.
+# Type-checks the workspace for macOS and arm64 Linux, and the SDK for Windows, and checks the GitHub workflows. Nothing is linked or run.
 #
 #   scripts/check-targets.sh TARGET_DIR
 #
-# Rust with those targets, and zig as their C and C++ compiler, are installed from conda-forge with micromamba.
+# For macOS and Windows, Rust and zig (as the C and C++ compiler) are installed from conda-forge with micromamba. For arm64 Linux, run
+# `make cross-tools` first.
 set -euo pipefail
 work=$(mkdir -p "$1/cross" && cd "$1/cross" && pwd)
 cd "$(dirname "$0")/.."
+(
+    arch=aarch64
+    . packaging/toolchain.sh
+    # With ROCKSDB_LIB_DIR, no C++ is compiled: `make release` does that.
+    ROCKSDB_LIB_DIR=/nonexistent TARGET_CFLAGS=-O0 CARGO_INCREMENTAL=0 \
+        cargo check --quiet --locked --keep-going --target-dir "$work/build" --target "$triple" --workspace --all-targets --no-default-features
+    echo "$triple: cargo check --workspace --all-targets passed"
+)
+
 packages=(rust=1.96 rust-std-aarch64-apple-darwin rust-std-x86_64-pc-windows-msvc zig actionlint)
 if [ "$(cat "$work/installed" 2>/dev/null)" != "${packages[*]}" ]; then
     command -v micromamba >/dev/null || { echo "micromamba is not installed; this check gets its compilers with it" >&2 && exit 1; }

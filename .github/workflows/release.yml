@@ -17,6 +17,7 @@ jobs:
       - uses: actions/checkout@v4
       - run: git config --global safe.directory "$PWD"
       - run: test "$GITHUB_REF_NAME" = "v$(packaging/version.sh)"
+      - run: rustup target add aarch64-unknown-linux-gnu && make cross-tools
       - run: make release
       - uses: actions/upload-artifact@v4
         with:

@@ -54,7 +54,9 @@ class Cluster:
         self.local(f"restart {node}", self.names[node])
         self.run("cluster health --watch --exit-when-healthy")
         pid = json.loads(self.local("status --output json", "old"))["nodes"][node - 1]["pid"]
-        expect(Path(f"/proc/{pid}/exe").samefile(self.builds[self.names[node]] / "quorate-node"), f"node {node} runs another build")
+        # Under emulation, the executable of the process is the emulator.
+        program = (self.builds[self.names[node]] / "quorate-node").resolve()
+        expect(f" {program}" in Path(f"/proc/{pid}/maps").read_text(), f"node {node} runs another build")
 
     def partitions(self, topic="load"):
         return json.loads(self.run(f"topic describe {topic} --output json"))["partitions"]

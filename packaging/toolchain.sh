@@ -1,0 +1,22 @@
+# shellcheck shell=sh
+# Sourced. Makes cargo build for Linux on `arch`, and sets `triple` to Rust's name for it and `gnu` to the prefix of its GNU tools.
+
+case ${arch:?} in
+x86_64 | aarch64) ;;
+*) echo "cannot build for $arch; choose x86_64 or aarch64" >&2 && exit 2 ;;
+esac
+triple=$arch-unknown-linux-gnu gnu=$arch-linux-gnu
+
+has_target() {
+    [ -d "$("$1" --print target-libdir --target "$triple" 2>/dev/null)" ]
+}
+# Debian's compiler, for machines that cannot run `rustup target add`.
+has_target "${RUSTC:-rustc}" || export RUSTC=/usr/bin/rustc RUSTDOC=/usr/bin/rustdoc
+missing() {
+    echo "cannot build for $arch: $1 is missing; run make cross-tools as root, or release only ARCHS=$(uname -m)" >&2
+    exit 1
+}
+has_target "${RUSTC:-rustc}" || missing "Rust's target $triple"
+command -v "$gnu-g++" >/dev/null || missing "$gnu-g++"
+[ "$arch" = "$(uname -m)" ] || command -v "qemu-$arch-static" >/dev/null || missing "qemu-$arch-static"
+export "CARGO_TARGET_$(echo "$triple" | tr a-z- A-Z_)_LINKER=$gnu-gcc"
