@@ -8,12 +8,18 @@
 set -euo pipefail
 work=$(mkdir -p "$1/cross" && cd "$1/cross" && pwd)
 cd "$(dirname "$0")/.."
+# The objects of the C libraries are never used.
+export TARGET_CFLAGS=-O0 CARGO_INCREMENTAL=0
+
+# Prints a setting that replaces the build script of librdkafka, whose configure script cannot target another system.
+without_librdkafka() { echo "target.$1.rdkafka.rustc-link-lib=[]"; }
 (
     arch=aarch64
     . packaging/toolchain.sh
     # With ROCKSDB_LIB_DIR, no C++ is compiled: `make release` does that.
-    ROCKSDB_LIB_DIR=/nonexistent TARGET_CFLAGS=-O0 CARGO_INCREMENTAL=0 \
-        cargo check --quiet --locked --keep-going --target-dir "$work/build" --target "$triple" --workspace --all-targets --no-default-features
+    ROCKSDB_LIB_DIR=/nonexistent \
+        cargo check --quiet --locked --keep-going --target-dir "$work/build" --target "$triple" --workspace --all-targets \
+        --config "$(without_librdkafka "$triple")"
     echo "$triple: cargo check --workspace --all-targets passed"
 )
 
@@ -23,7 +29,7 @@ if [ "$(cat "$work/installed" 2>/dev/null)" != "${packages[*]}" ]; then
     micromamba create --yes --quiet --prefix "$work/tools" --channel conda-forge "${packages[@]}"
     echo "${packages[*]}" >"$work/installed"
 fi
-export PATH=$work/tools/bin:$PATH ZIG_GLOBAL_CACHE_DIR=$work/zig CARGO_INCREMENTAL=0
+export PATH=$work/tools/bin:$PATH ZIG_GLOBAL_CACHE_DIR=$work/zig
 actionlint
 
 # zig lacks these two headers of Apple's SDK, from which mimalloc needs one function.
@@ -46,8 +52,8 @@ SCRIPT
         chmod +x "$work/$target-$tool"
     done
     TARGET_CC=$work/$target-cc TARGET_CXX=$work/$target-c++ TARGET_AR="zig $archiver" SDKROOT=/ \
-        cargo check --quiet --locked --keep-going --target-dir "$work/build" --target "$target" "$@"
+        cargo check --quiet --locked --keep-going --target-dir "$work/build" --target "$target" --config "$(without_librdkafka "$target")" "$@"
     echo "$target: cargo check $* passed"
 }
-check aarch64-apple-darwin aarch64-macos ar --workspace --all-targets --no-default-features
+check aarch64-apple-darwin aarch64-macos ar --workspace --all-targets
 check x86_64-pc-windows-msvc x86_64-windows-gnu lib --package quorate
