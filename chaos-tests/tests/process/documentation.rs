@@ -209,7 +209,8 @@ fn prose(page: &Path) -> String {
 fn every_link_leads_to_a_file_and_a_heading() {
     let project = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let internals = fs::read_dir(project.join("docs/internals")).unwrap().map(|entry| entry.unwrap().path());
-    let others = ["ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md"].map(|name| project.join(name));
+    let others =
+        ["ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "sdk/released/README.md"].map(|name| project.join(name));
     let anchor = |heading: &str| {
         let kept = heading.trim_start_matches('#').trim().chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
         kept.collect::<String>().to_lowercase().replace(' ', "-")

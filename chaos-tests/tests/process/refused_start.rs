@@ -100,7 +100,7 @@ async fn of_a_node_and_its_copy_the_one_that_comes_later_exits() {
     let mut copy = outsider(&cluster, "copy", None);
     fs::create_dir_all(&copy.data_dir).unwrap();
     cluster.nodes[2].stop().await;
-    let copied = Command::new("cp").arg("-a").arg(cluster.nodes[2].data_dir.join(".")).arg(&copy.data_dir).status();
+    let copied = Command::new("cp").arg("-R").arg(cluster.nodes[2].data_dir.join(".")).arg(&copy.data_dir).status();
     assert!(copied.unwrap().success());
     cluster.nodes[2].start();
     cluster.wait_until_up().await;

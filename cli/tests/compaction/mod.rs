@@ -39,7 +39,7 @@ pub(crate) fn failure(local: &Local, code: i32, line: &str) -> String {
 /// Returns the files below `dir` that contain `text`.
 fn files_with(dir: &Path, text: &str) -> Vec<PathBuf> {
     let mut grep = Command::new("grep");
-    let output = grep.args(["-rlF", "-D", "skip", text]).arg(dir).env("LC_ALL", "C").output().unwrap();
+    let output = grep.args(["-rl", "-D", "skip", text]).arg(dir).env("LC_ALL", "C").output().unwrap();
     String::from_utf8(output.stdout).unwrap().lines().map(PathBuf::from).collect()
 }
 

@@ -4,6 +4,8 @@
 
 use std::process::Command;
 
+use quorate_testing::simulation::IS_SUPPORTED;
+
 fn example(name: &str) -> Command {
     let programs = std::env::current_exe().unwrap();
     let program = programs.parent().unwrap().parent().unwrap().join("examples").join(name);
@@ -68,6 +70,9 @@ fn the_feature_flag_reaches_the_other_service() {
 
 #[test]
 fn the_simulation_finds_the_bug_of_the_naive_consumer_and_replays_it() {
+    if !IS_SUPPORTED {
+        return println!("skipped: this test needs virtual time");
+    }
     let run = |variables: &str| {
         let variables = variables.split_whitespace().map(|variable| variable.split_once('=').unwrap());
         let ran = example("balances").envs(variables).output().unwrap();
@@ -77,13 +82,14 @@ fn the_simulation_finds_the_bug_of_the_naive_consumer_and_replays_it() {
     let report = run("");
     assert!(report.contains("40 cents were paid, but the balance is 4"), "{report}");
     assert!(report.contains(" fails with these faults:\n  fault "), "{report}");
-    if quorate_testing::simulation::IS_SUPPORTED {
-        assert_eq!(run(report.rsplit_once("command with ").unwrap().1), report);
-    }
+    assert_eq!(run(report.rsplit_once("command with ").unwrap().1), report);
 }
 
 #[test]
 fn the_idempotent_consumer_passes_the_same_seeds() {
+    if !IS_SUPPORTED {
+        return println!("skipped: this test needs virtual time");
+    }
     let ran = example("balances").arg("--idempotent").output().unwrap();
     assert!(ran.status.success() && ran.stdout == b"the balance is right with all seeds\n", "{ran:?}");
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate::{Record, TopicConfig, TopicName};
 use quorate_testing::{
     Cluster,
-    simulation::{Failure, Simulation},
+    simulation::{Failure, IS_SUPPORTED, Simulation},
 };
 
 fn one_node() -> Simulation {
@@ -47,6 +47,9 @@ fn a_panic_that_needs_no_fault_is_reported_without_faults() {
 
 #[test]
 fn a_test_that_hangs_fails() {
+    if !IS_SUPPORTED {
+        return println!("skipped: this test needs virtual time");
+    }
     let hang = async |cluster: &mut quorate_testing::simulation::SimulatedCluster| {
         cluster.stop(1).await?;
         std::future::pending().await
