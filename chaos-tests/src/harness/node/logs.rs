@@ -16,7 +16,10 @@ use quorate_testing::simulation::{Process, without_clock_cost};
 use tracing_subscriber::{
     EnvFilter,
     field::RecordFields,
-    fmt::format::{DefaultFields, FormatFields, Writer},
+    fmt::{
+        TestWriter,
+        format::{DefaultFields, FormatFields, Writer},
+    },
 };
 
 const FILTER: &str = "QUORATE_LOG_FILTER";
@@ -39,7 +42,8 @@ pub(super) fn detach(process: Process) {
 }
 
 fn output() -> Box<dyn Write> {
-    let Some(process) = Process::current() else { return Box::new(io::stderr()) };
+    // Unlike `io::stderr`, this is captured by `cargo test`, where no thread has a process.
+    let Some(process) = Process::current() else { return Box::new(TestWriter::with_stderr()) };
     if LINE_COUNT.fetch_add(1, Ordering::Relaxed) == LINES_MAX && std::env::var_os(FILTER).is_none() {
         eprintln!("the nodes have logged {LINES_MAX} lines: look for a busy loop at the end of the longest log");
         std::process::exit(1);
