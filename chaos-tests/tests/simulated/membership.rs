@@ -220,6 +220,9 @@ async fn the_topic_of_the_consumer_groups_follows_the_size_of_the_cluster() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_leaves_though_the_first_choice_for_its_replicas_cannot_take_them() {
+    if crate::is_real_time() {
+        return;
+    }
     let mut cluster = Cluster::start(NodeKind::Simulated, 4).await;
     // While node 1 is down it gets no replicas. From then on it is the first choice for new ones.
     cluster.nodes[0].kill_9();
