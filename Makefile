@@ -11,6 +11,10 @@ COMMIT = $(shell packaging/commit.sh)
 export CARGO
 # The user's own rustc wrapper, such as sccache: scripts/rustc-for-tests.sh calls it.
 export NEXT_RUSTC_WRAPPER := $(if $(findstring rustc-for-tests,$(RUSTC_WRAPPER)),,$(RUSTC_WRAPPER))
+# Huge pages for the allocator of rustc and clippy, which then need less CPU time, above all in a virtual machine.
+ifneq ($(wildcard /sys/kernel/mm/transparent_hugepage),)
+export MALLOC_CONF ?= thp:always,metadata_thp:always
+endif
 
 .PHONY: demo test test-late kafka-clients http console weed s3 install simulate chaos chaos-tests planted soak verify lint-scripts fix expectations \
 	api check-targets mixed-versions build build-times programs optimized simulator rocksdb-bindings help
@@ -137,11 +141,11 @@ soak: simulator
 lint-scripts:
 	@scripts/lint.sh "$(TARGET)"
 
-# The second run of clippy covers the code behind features.
+# The first run of clippy covers the code without features, and the second the features and the tests.
 verify: lint-scripts
 	$(CARGO) fmt --all --check
-	$(CARGO) clippy --locked $(EVERYTHING) -- -D warnings
-	$(CARGO) clippy --locked $(PROGRAMS) --package quorate-chaos-tests --all-targets --features quorate-chaos-tests/planted-bugs -- -D warnings
+	$(CARGO) clippy --locked --workspace --no-default-features -- -D warnings
+	$(CARGO) clippy --locked --workspace --all-targets --features quorate-chaos-tests/planted-bugs -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-default-features --no-deps --quiet
 	@if $(CARGO) deny --version >/dev/null 2>&1; then $(CARGO) deny --locked check bans licenses sources; \
 	else echo "cargo-deny is not installed: licenses and duplicates were not checked (cargo install cargo-deny)"; fi
