@@ -10,7 +10,8 @@ cd "$(dirname "$0")/.."
 version=$(packaging/version.sh)
 cargo=${CARGO:-cargo} port=${BASE_PORT:-17801} work=$(mktemp -d)
 crates=(quorate quorate-cluster-config quorate-planted-bugs quorate-protocol quorate-record)
-export CARGO_TARGET_DIR=$build CARGO_PROFILE_DEV_DEBUG=false XDG_CONFIG_HOME=$work/config QUORATE_SERVER=127.0.0.1:$port
+export CARGO_TARGET_DIR=$build CARGO_PROFILE_DEV_DEBUG=false CARGO_INCREMENTAL=0
+export XDG_CONFIG_HOME=$work/config QUORATE_SERVER=127.0.0.1:$port
 trap '"$bin/quorate" local stop --dir "$work/cluster" >/dev/null 2>&1 || true; rm -rf "$work"' EXIT
 
 # Cargo assumes that a version of a package never changes, and would verify against the packages of an earlier commit.

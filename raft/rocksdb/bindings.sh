@@ -19,6 +19,9 @@ edition = "2024"
 librocksdb-sys = { version = "=${version%+*}", default-features = false, features = ["bindgen-runtime"] }
 bindgen = { version = "=0.72.1", default-features = false }
 
+[profile.dev]
+debug = false
+
 [workspace]
 TOML
 messages=$(ROCKSDB_LIB_DIR=/nonexistent ${CARGO:-cargo} check --quiet --manifest-path "$project/Cargo.toml" \
