@@ -11,16 +11,20 @@ cd "$(dirname "$0")/.."
 # The objects of the C libraries are never used.
 export TARGET_CFLAGS=-O0 CARGO_INCREMENTAL=0
 
-# Prints a setting that replaces the build script of librdkafka, whose configure script cannot target another system.
-without_librdkafka() { echo "target.$1.rdkafka.rustc-link-lib=[]"; }
+# cargo_check TARGET ARGUMENT...: skips the build scripts of three C libraries. That of librdkafka cannot target another system,
+# mimalloc needs headers of Apple's SDK, and zstd only takes time.
+cargo_check() {
+    local target=$1
+    shift
+    cargo check --quiet --locked --keep-going --target-dir "$work/build" --target "$target" \
+        --config="target.$target."{rdkafka,mimalloc,zstd}".rustc-link-lib=[]" "$@"
+    echo "$target: cargo check $* passed"
+}
 (
     arch=aarch64
     . packaging/toolchain.sh
-    # With ROCKSDB_LIB_DIR, no C++ is compiled: `make release` does that.
-    ROCKSDB_LIB_DIR=/nonexistent \
-        cargo check --quiet --locked --keep-going --target-dir "$work/build" --target "$triple" --workspace --all-targets \
-        --config "$(without_librdkafka "$triple")"
-    echo "$triple: cargo check --workspace --all-targets passed"
+    # With ROCKSDB_LIB_DIR, no C++ is compiled: `make release` does that. The check for macOS covers the tests on arm64.
+    ROCKSDB_LIB_DIR=/nonexistent cargo_check "$triple" --workspace
 )
 
 packages=(rust=1.96 rust-std-aarch64-apple-darwin rust-std-x86_64-pc-windows-msvc zig actionlint)
@@ -32,11 +36,6 @@ fi
 export PATH=$work/tools/bin:$PATH ZIG_GLOBAL_CACHE_DIR=$work/zig
 actionlint
 
-# zig lacks these two headers of Apple's SDK, from which mimalloc needs one function.
-mkdir -p "$work/include/CommonCrypto"
-echo 'enum { kCCSuccess };' >"$work/include/CommonCrypto/CommonCryptoError.h"
-echo 'int CCRandomGenerateBytes(void *, size_t);' >"$work/include/CommonCrypto/CommonRandom.h"
-
 # check RUST_TARGET ZIG_TARGET ARCHIVER CARGO_ARGUMENT...
 check() {
     local target=$1 zig_target=$2 archiver=$3 tool
@@ -47,13 +46,11 @@ check() {
 #!/usr/bin/env bash
 arguments=()
 for argument; do [[ \$argument == --target=* ]] || arguments+=("\$argument"); done
-exec zig $tool -target $zig_target -g0 -fno-sanitize=undefined -isystem "$work/include" "\${arguments[@]}"
+exec zig $tool -target $zig_target -g0 -fno-sanitize=undefined "\${arguments[@]}"
 SCRIPT
         chmod +x "$work/$target-$tool"
     done
-    TARGET_CC=$work/$target-cc TARGET_CXX=$work/$target-c++ TARGET_AR="zig $archiver" SDKROOT=/ \
-        cargo check --quiet --locked --keep-going --target-dir "$work/build" --target "$target" --config "$(without_librdkafka "$target")" "$@"
-    echo "$target: cargo check $* passed"
+    TARGET_CC=$work/$target-cc TARGET_CXX=$work/$target-c++ TARGET_AR="zig $archiver" SDKROOT=/ cargo_check "$target" "$@"
 }
 check aarch64-apple-darwin aarch64-macos ar --workspace --all-targets
 check x86_64-pc-windows-msvc x86_64-windows-gnu lib --package quorate
