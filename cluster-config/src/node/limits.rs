@@ -25,7 +25,8 @@ pub struct LimitsConfig {
     /// node stops reading entries until some are synced; heartbeats continue. Default 64 MiB, bounds 16 MiB to 64 GiB.
     #[serde(with = "size")]
     pub replication_bytes_in_flight: u64,
-    /// The maximum number of open client connections; additional ones are rejected. Default 1,024, bounds 1 to 65,536.
+    /// The maximum number of open client connections. At the limit, a new connection is rejected unless the node
+    /// can close another one, such as an idle one. Default 1,024, bounds 1 to 65,536.
     pub client_connections: u32,
     /// The maximum bytes of HTTP requests and responses held in memory. At the limit, additional requests wait briefly
     /// and are then rejected. Default 32 MiB, bounds 16 MiB to 64 GiB.
