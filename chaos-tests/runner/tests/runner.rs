@@ -56,3 +56,9 @@ fn failures_are_counted_and_print_the_command_that_repeats_them() {
     check(&copy, "--test case_passes", 0, &["all tests run in real time", "1 passed"]);
     check(&copy, "--test case_passes --late", 2, &["the scheduler is unavailable"]);
 }
+
+/// Reports that the tests in `scheduler.rs` are not compiled.
+#[cfg(not(all(target_os = "linux", target_env = "gnu", target_pointer_width = "64")))]
+#[test]
+#[ignore = "needs 64-bit Linux with glibc: LD_PRELOAD"]
+fn scheduler() {}
