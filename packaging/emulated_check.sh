@@ -72,8 +72,17 @@ check_released() {
 }
 
 check_engine() {
-    CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUNNER=qemu-aarch64-static QUORATE_MODEL_CASES=200 RUSTC_WRAPPER=$PWD/scripts/rustc-for-tests.sh \
-        ${CARGO:-cargo} test --quiet --locked --no-fail-fast --target-dir "$target/cross/build" --target "$triple" --tests \
+    # One process for each test: QEMU 7.2 leaks about 240 KiB for each thread, and a crash test starts thousands.
+    cat >"$work/each-test" <<'SCRIPT'
+#!/usr/bin/env bash
+set -euo pipefail
+qemu-aarch64-static "$1" --list | sed -n 's/: test$//p' |
+    xargs --no-run-if-empty --max-args 1 --max-procs 2 timeout 1200 qemu-aarch64-static "$1" --exact |
+    sed --unbuffered -E '/^(running 1 test|test result: ok.*|)$/d'
+SCRIPT
+    chmod +x "$work/each-test"
+    CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUNNER=$work/each-test QUORATE_MODEL_CASES=200 \
+        ${CARGO:-cargo} test --profile checked --quiet --locked --no-fail-fast --target-dir "$target/cross/build" --target "$triple" --tests \
         --package quorate-log-engine --package quorate-record --package quorate-key-index
 }
 
