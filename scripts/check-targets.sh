@@ -23,8 +23,8 @@ cargo_check() {
 (
     arch=aarch64
     . packaging/toolchain.sh
-    # With ROCKSDB_LIB_DIR, no C++ is compiled: `make release` does that. The check for macOS covers the tests on arm64.
-    ROCKSDB_LIB_DIR=/nonexistent cargo_check "$triple" --workspace
+    # With ROCKSDB_LIB_DIR, no C++ is compiled: `make release` does that.
+    ROCKSDB_LIB_DIR=/nonexistent cargo_check "$triple" --workspace --all-targets
 )
 
 packages=(rust=1.96 rust-std-aarch64-apple-darwin rust-std-x86_64-pc-windows-msvc zig actionlint)
