@@ -13,11 +13,30 @@ use quorate_chaos_tests::{
 /// The time limit of a run through the command line, which has its own deadlines.
 const RUN_MAX: Duration = Duration::from_secs(240);
 
+/// The results directory of a run, which is kept if the test fails.
+struct Results(tempfile::TempDir);
+
+impl Results {
+    fn new() -> Self {
+        Self(tempfile::tempdir().unwrap())
+    }
+
+    fn path(&self) -> &str {
+        self.0.path().to_str().unwrap()
+    }
+}
+
+impl Drop for Results {
+    fn drop(&mut self) {
+        self.0.disable_cleanup(std::thread::panicking());
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn histories_are_in_order_where_packets_are_lost() {
     let _alone = alone().await;
-    let directory = tempfile::tempdir().unwrap();
-    let results = directory.path().to_str().unwrap();
+    let directory = Results::new();
+    let results = directory.path();
     let faults = "isolate,one-way,stall,kill,wipe";
     let run = ["run", "--netns", "--seed", "10", "--nemesis", faults, "--seconds", "10", "--results", results];
     let ran = Cli::of(&binary("quorate-chaos")).within(RUN_MAX).run(&run, b"").await;
@@ -42,8 +61,8 @@ async fn nothing_acknowledged_is_lost_when_all_nodes_lose_power_again_and_again(
 #[tokio::test(flavor = "multi_thread")]
 async fn kafka_clients_alone_lose_nothing_when_a_node_is_killed_and_go_on() {
     let _alone = alone().await;
-    let directory = tempfile::tempdir().unwrap();
-    let results = directory.path().to_str().unwrap();
+    let directory = Results::new();
+    let results = directory.path();
     let faults = "kill,reset";
     let run =
         ["run", "--clients", "kafka", "--seed", "11", "--nemesis", faults, "--seconds", "4", "--results", results];
@@ -56,8 +75,8 @@ async fn kafka_clients_alone_lose_nothing_when_a_node_is_killed_and_go_on() {
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_that_have_to_log_in_lose_nothing_when_nodes_are_killed_and_links_flip_bits() {
     let _alone = alone().await;
-    let directory = tempfile::tempdir().unwrap();
-    let results = directory.path().to_str().unwrap();
+    let directory = Results::new();
+    let results = directory.path();
     let faults = "kill,corrupt";
     let run = ["run", "--secure", "--seed", "12", "--nemesis", faults, "--seconds", "6", "--results", results];
     let ran = Cli::of(&binary("quorate-chaos")).within(RUN_MAX).run(&run, b"").await;
@@ -73,8 +92,8 @@ async fn clients_that_have_to_log_in_lose_nothing_when_nodes_are_killed_and_link
 #[tokio::test(flavor = "multi_thread")]
 async fn histories_are_in_order_when_real_files_are_damaged_and_lost() {
     let _alone = alone().await;
-    let directory = tempfile::tempdir().unwrap();
-    let (results, faults) = (directory.path().to_str().unwrap(), "damage,fail-sync,pause,stop,wipe");
+    let directory = Results::new();
+    let (results, faults) = (directory.path(), "damage,fail-sync,pause,stop,wipe");
     let run =
         ["run", "--clients", "quorate", "--seed", "6", "--nemesis", faults, "--seconds", "12", "--results", results];
     let ran = Cli::of(&binary("quorate-chaos")).within(RUN_MAX).run(&run, b"").await;

@@ -36,7 +36,7 @@ pub(super) async fn recovered(
     let deleted = workload.topics_deleted();
     // The first topic may have been created before the faults ended, so a second one must be deleted, too.
     let churn = async || match workload.topics_deleted().zip(deleted) {
-        Some((now, before)) if now < before + 2 => Err("none has been since the faults ended".to_owned()),
+        Some((now, before)) if now < before + 2 => Err(format!("{} of 2 since the faults ended", now - before)),
         _ => Ok(()),
     };
     let within = defects.heal_timeout();

@@ -91,12 +91,12 @@ pub(super) fn is_lasting_producer(process: u32) -> bool {
 static WORKLOADS: AtomicU32 = AtomicU32::new(1);
 
 /// Returns the interval between a client's operations in this build. A node of the development build needs about four times the CPU
-/// time for a small batch. At the full rate it would be overloaded, and the run would test nothing but timeouts.
+/// time for a small batch. Above an eighth of the full rate, two slow cores are overloaded, and the run tests nothing but timeouts.
 /// In virtual time, fewer operations leave CPU time for more seeds.
 pub(super) fn paced(interval: Duration) -> Duration {
     match quorate_cluster_config::UNOPTIMIZED_NOTICE {
         _ if is_simulated() => 50 * interval,
-        Some(_) => 4 * WORKLOADS.load(Ordering::Relaxed) * interval,
+        Some(_) => 4 * WORKLOADS.load(Ordering::Relaxed).max(2) * interval,
         None => interval,
     }
 }
