@@ -76,9 +76,14 @@ check_engine() {
     cat >"$work/each-test" <<'SCRIPT'
 #!/usr/bin/env bash
 set -euo pipefail
-qemu-aarch64-static "$1" --list | sed -n 's/: test$//p' |
-    xargs --no-run-if-empty --max-args 1 --max-procs 2 timeout 1200 qemu-aarch64-static "$1" --exact |
-    sed --unbuffered -E '/^(running 1 test|test result: ok.*|)$/d'
+if [ "${2:-}" != --exact ]; then
+    qemu-aarch64-static "$1" --list | sed -n 's/: test$//p' | xargs --no-run-if-empty --max-args 1 --max-procs 2 "$0" "$1" --exact
+elif output=$(timeout --verbose 1200 qemu-aarch64-static "$@" 2>&1); then
+    grep -F ' ... ' <<<"$output"
+else
+    printf 'FAILED %s\n%s\n' "$3" "$output"
+    exit 1
+fi
 SCRIPT
     chmod +x "$work/each-test"
     CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUNNER=$work/each-test QUORATE_MODEL_CASES=200 \
