@@ -34,11 +34,8 @@ export ROCKSDB_LIB_DIR="${library%/*}" ROCKSDB_STATIC=1
 # would reuse those of an earlier commit.
 rm -rf "$kept"/build/debug/.fingerprint/quorate* "$kept"/build/debug/.fingerprint/tracing-attributes* "$kept"/build/debug/.fingerprint/bindgen*
 export CARGO_BUILD_BUILD_DIR="$kept/build" CARGO_TARGET_DIR="$work/target" CARGO_INCREMENTAL=0
-# One profile for all three builds, so that they share the dependencies that have the same features. It optimizes nothing.
-{
-    printf 'profile.dev.%s\n' debug=false debug-assertions=false overflow-checks=false 'lto="off"' build-override.codegen-units=256
-    sed -n 's/^\([a-z0-9_-]*\) = { opt-level.*/profile.dev.package.\1.opt-level = 0/p' Cargo.toml
-} >"$work/unoptimized.toml"
+# The dev profile optimizes some crates, which this check does not need.
+sed -n 's/^\([a-z0-9_-]*\) = { opt-level.*/profile.dev.package.\1.opt-level = 0/p' Cargo.toml >"$work/unoptimized.toml"
 for package in quorate-cli quorate-node; do
     (cd "$work" && $cargo install --quiet --debug --config unoptimized.toml --git "$url" --locked --root "$work" $package)
 done
@@ -58,6 +55,9 @@ tokio = { version = "1", features = ["macros", "rt"] }
 
 [dev-dependencies]
 quorate-testing = { git = "$url" }
+
+[profile.dev]
+debug = false
 TOML
 cat >"$work/program/tests/cluster.rs" <<'RUST'
 #[tokio::test]
@@ -71,5 +71,5 @@ async fn a_record_is_acknowledged() -> Result<(), Box<dyn std::error::Error>> {
 }
 RUST
 # No lock file: like any other program, this one gets the newest versions that the manifests allow.
-(cd "$work/program" && $cargo test --quiet --config ../unoptimized.toml)
+(cd "$work/program" && $cargo test --quiet)
 echo "a program with git dependencies has tested itself against a cluster"
