@@ -41,6 +41,7 @@ fn what_stands_before_a_line_that_is_too_long_is_delivered_and_counted() {
     let input = [b"one\ntwo\n".to_vec(), vec![b'x'; (1 << 20) + 1], b"\nfour\n".to_vec()].concat();
     let line = local.refused(&["produce", "orders"], &input);
     assert!(line.starts_with("quorate: line 3 of stdin exceeds the maximum record size"), "{line}");
+    assert!(line.contains("max.message.bytes"), "{line}");
     assert!(line.contains("2 records were acknowledged"), "{line}");
     assert_eq!(local.ok(&["consume", "orders"], b""), b"one\ntwo\n");
 }

@@ -132,7 +132,8 @@ pub(crate) fn asked(place: &Place) -> String {
 /// Returns advice for an error that persisted until the timeout.
 pub(crate) fn advice(code: Option<ErrorCode>) -> &'static str {
     match code {
-        Some(ErrorCode::DiskFull) => "free up disk space on the nodes, or reduce topic retention",
+        // The node's own message says how to free space.
+        Some(ErrorCode::DiskFull) => "writes resume as soon as space is available",
         Some(ErrorCode::Overloaded) => "reduce the load, or increase the timeout",
         Some(ErrorCode::Storage) => "check that node's log: its disk or the archive may be failing",
         _ => "check which nodes are up with `quorate node list`, or increase the timeout",

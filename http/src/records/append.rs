@@ -13,7 +13,7 @@ use axum::{
 };
 use quorate::{
     Record, TopicInfo,
-    limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX},
+    limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX, large_record_advice},
     partition_of_key, record_bytes_max,
 };
 use quorate_cluster_config::{Encoding, decode_text};
@@ -244,8 +244,9 @@ impl Form {
 fn too_large(form: Form, bytes_max: usize, upload: &Upload<'_>) -> Problem {
     if form == Form::One {
         let separator = if upload.uri.query().is_some() { '&' } else { '?' };
+        let advice = large_record_advice(bytes_max);
         return Problem::too_large(format!(
-            "a record is limited to {bytes_max} bytes: split it or store a reference; if each line of the body is a record, add {separator}split=lines to the URL"
+            "a record is limited to {bytes_max} bytes: {advice}; if each line of the body is a record, add {separator}split=lines to the URL"
         ));
     }
     Problem::too_large(format!(

@@ -151,7 +151,7 @@ async fn the_advice_for_an_oversized_request_fits_that_request() {
         assert!(!detail.contains("curl"), "{detail}");
     }
     let one = advice(&format!("{RECORDS}?key=a"), &[], "x".repeat(2 << 20)).await;
-    assert!(one.contains("add &split=lines"), "{one}");
+    assert!(one.contains("add &split=lines") && one.contains("max.message.bytes"), "{one}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

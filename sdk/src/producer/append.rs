@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 use quorate_cluster_config::{
     PartitionId, PartitionIndex, TopicName, TopicOptions, Version,
-    limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX},
+    limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX, large_record_advice},
 };
 use quorate_protocol::{
     ApiError, ConditionalProduce, ErrorCode, KEYS_SINCE, ProduceRequest, ProduceResponse, TopicInfo, stamp_of_key,
@@ -257,9 +257,9 @@ impl Append {
             let size = batch.push(record);
             if size - before > record_bytes_max {
                 let message = format!(
-                    "a record is too large: {} bytes encoded, the limit is {record_bytes_max}; split it or store a \
-                     reference",
-                    size - before
+                    "a record is too large: {} bytes encoded, the limit is {record_bytes_max}; {}",
+                    size - before,
+                    large_record_advice(record_bytes_max)
                 );
                 return Err(self.refused(ErrorCode::TooLarge, message));
             }

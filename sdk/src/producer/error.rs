@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_cluster_config::{NodeId, PartitionIndex, TopicName};
+use quorate_cluster_config::{NodeId, PartitionIndex, TopicName, limits::large_record_advice};
 use quorate_protocol::{ApiError, ErrorCode};
 
 use crate::{
@@ -15,7 +15,7 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProduceError {
     /// The record exceeds the record size limit; nothing was sent.
-    #[error("the record is too large: {size} bytes encoded, the limit is {size_max}; split it or store a reference")]
+    #[error("the record is too large: {size} bytes encoded, the limit is {size_max}; {}", large_record_advice(*size_max))]
     RecordTooLarge {
         /// The encoded size of the key, value and headers, in bytes.
         size: usize,
@@ -302,8 +302,11 @@ mod tests {
         let error = ProduceError::RecordTooLarge { size: 2_000_000, size_max: 1_048_576 };
         assert_eq!(
             error.to_string(),
-            "the record is too large: 2000000 bytes encoded, the limit is 1048576; split it or store a reference"
+            "the record is too large: 2000000 bytes encoded, the limit is 1048576; split it, store a reference, or set \
+             the topic's max.message.bytes to allow up to 8 MiB"
         );
+        let raised = ProduceError::RecordTooLarge { size: 9_000_000, size_max: 8_388_000 }.to_string();
+        assert!(raised.ends_with("8388000; split it or store a reference"), "{raised}");
         assert!(!error.is_retryable() && error.has_no_side_effects());
         assert_eq!(error.code(), Some(ErrorCode::TooLarge));
     }

@@ -3,7 +3,7 @@
 use std::os::unix::ffi::OsStrExt;
 
 use bytes::Bytes;
-use quorate::{ProducerRecord, TopicOptions};
+use quorate::{ProducerRecord, TopicOptions, limits::large_record_advice};
 
 use super::ProduceArgs;
 use super::input::Input;
@@ -37,10 +37,11 @@ impl Records {
         while !self.is_ended {
             let mut line = self.lines.next_line().map_err(|refused| {
                 Failure::message(format!(
-                    "line {} of {} exceeds the maximum record size of {} bytes, split it or store a reference",
+                    "line {} of {} exceeds the maximum record size of {} bytes; {}",
                     refused.number,
                     self.input.name(),
-                    self.record_bytes_max
+                    self.record_bytes_max,
+                    large_record_advice(self.record_bytes_max)
                 ))
             })?;
             if line.is_none() {
