@@ -50,4 +50,5 @@ has "$(find "$work/packages" -name quorate-node.service)" '^ExecStart=/usr/bin/q
 has "$work/packages/usr/lib/sysusers.d/quorate-node.conf" '^u quorate '
 has "$work/control/postinst" 'systemd-sysusers .*quorate-node.conf'
 for package in quorate quorate-node; do cmp CHANGELOG.md "$work/packages/usr/share/doc/$package/CHANGELOG.md"; done
+for file in alerts.yaml grafana/quorate.json; do cmp "packaging/monitoring/$file" "$work/packages/usr/share/quorate/monitoring/$file"; done
 packaging/first_use.sh "$work/packages/usr/bin"
