@@ -32,6 +32,7 @@ tests:
       - { series: 'quorate_condition{job="quorate", instance="n1", kind="archive_refused", unhealthy="false"}', values: "_x60 1x120" }
       - { series: 'quorate_condition{job="quorate", instance="n1", kind="healing_held", unhealthy="false"}', values: "_x60 1x120" }
       - { series: 'quorate_condition{job="quorate", instance="n1", kind="rebuilt", unhealthy="false"}', values: "_x60 1x120" }
+      - { series: 'quorate_condition{job="quorate", instance="n1", kind="certificate", unhealthy="false"}', values: "_x60 1x120" }
       - { series: 'quorate_fitness{job="quorate", instance="n1", fitness="stalled"}', values: "_x60 1x120" }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -56,6 +57,7 @@ tests:
           - { labels: '{alertname="QuorateArchiveBehind"}', value: 1 }
           - { labels: '{alertname="QuorateArchiveFails"}', value: 1 }
           - { labels: '{alertname="QuorateNodeUnfit"}', value: 1 }
+          - { labels: '{alertname="QuorateNodeCondition"}', value: 1 }
           - { labels: '{alertname="QuorateHealingHeld"}', value: 1 }
           - { labels: '{alertname="QuorateHealingActs"}', value: 1 }
           - { labels: '{alertname="QuorateGroupFallsBehind"}', value: 1 }
