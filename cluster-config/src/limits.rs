@@ -28,17 +28,6 @@ pub const NAME_BYTES_MAX: usize = 249;
 /// The largest record, in bytes: key, value and headers as encoded, before compression.
 pub const RECORD_BYTES_MAX: usize = MIB;
 
-/// Returns what to do about a record that exceeds `bytes_max`. Only the default limit can be raised.
-#[doc(hidden)]
-#[must_use]
-pub const fn large_record_advice(bytes_max: usize) -> &'static str {
-    if bytes_max == RECORD_BYTES_MAX {
-        "split it, store a reference, or set the topic's max.message.bytes to allow up to 8 MiB"
-    } else {
-        "split it or store a reference"
-    }
-}
-
 /// The largest record batch, in bytes as encoded, with its header, after compression.
 pub const BATCH_BYTES_MAX: usize = 8 * MIB;
 

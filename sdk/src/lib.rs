@@ -57,6 +57,8 @@ pub use transaction::{
 
 #[doc(hidden)]
 pub use connector::{ByteStream, Dialer};
+#[doc(hidden)]
+pub use producer::large_record_advice;
 pub use quorate_cluster_config::{
     ANONYMOUS, Address, AddressError, ClientKey, ClusterId, ClusterRight, Grant, GrantError, GroupRight, LoginName,
     LoginNameError, Name, NameError, NamePattern, NodeId, PASSWORD, PartitionId, PartitionIndex, PatternError,

@@ -12,8 +12,8 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use quorate::{
-    Record, TopicInfo,
-    limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX, large_record_advice},
+    Record, TopicInfo, large_record_advice,
+    limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX},
     partition_of_key, record_bytes_max,
 };
 use quorate_cluster_config::{Encoding, decode_text};

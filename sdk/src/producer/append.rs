@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 use quorate_cluster_config::{
     PartitionId, PartitionIndex, TopicName, TopicOptions, Version,
-    limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX, large_record_advice},
+    limits::{BATCH_BYTES_MAX, RECORD_BYTES_MAX},
 };
 use quorate_protocol::{
     ApiError, ConditionalProduce, ErrorCode, KEYS_SINCE, ProduceRequest, ProduceResponse, TopicInfo, stamp_of_key,
@@ -19,7 +19,7 @@ use quorate_record::{BatchBuilder, Compression, ProducerStamp, Record};
 use super::{
     partitioner::{partition_of_all, partition_of_key},
     producer_state::ProducerState,
-    record_limits::{check_headers, record_bytes_max},
+    record_limits::{check_headers, large_record_advice, record_bytes_max},
     sent_batch::may_be_forgotten,
 };
 use crate::{

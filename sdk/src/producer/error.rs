@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use quorate_cluster_config::{NodeId, PartitionIndex, TopicName, limits::large_record_advice};
+use quorate_cluster_config::{NodeId, PartitionIndex, TopicName};
 use quorate_protocol::{ApiError, ErrorCode};
 
+use super::record_limits::large_record_advice;
 use crate::{
     error::{Error, advice, asked},
     place::Place,

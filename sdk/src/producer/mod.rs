@@ -27,7 +27,7 @@ pub use delivery::{Delivery, RecordMetadata};
 pub use error::ProduceError;
 pub use handle::{Producer, ProducerRecord};
 pub use partitioner::partition_of_key;
-pub use record_limits::record_bytes_max;
+pub use record_limits::{large_record_advice, record_bytes_max};
 pub(crate) use spare_producers::SpareProducers;
 pub(crate) use transaction_scope::TransactionScope;
 pub use transaction_scope::Written;

@@ -18,6 +18,16 @@ pub fn record_bytes_max(options: &TopicOptions) -> usize {
     options.max_message_bytes().map_or(RECORD_BYTES_MAX, |_| BATCH_BYTES_MAX - HEADER_SIZE)
 }
 
+/// Returns what to do about a record that exceeds `bytes_max`. Only the default limit can be raised.
+#[must_use]
+pub const fn large_record_advice(bytes_max: usize) -> &'static str {
+    if bytes_max == RECORD_BYTES_MAX {
+        "split it, store a reference, or set the topic's max.message.bytes to allow up to 8 MiB"
+    } else {
+        "split it or store a reference"
+    }
+}
+
 /// Fails with the reason if the record has more headers than readers accept.
 pub(super) fn check_headers(record: &Record) -> Result<(), String> {
     let (count, count_max) = (record.headers.len(), DecodeLimits::default().header_count_max);

@@ -3,7 +3,7 @@
 use std::os::unix::ffi::OsStrExt;
 
 use bytes::Bytes;
-use quorate::{ProducerRecord, TopicOptions, limits::large_record_advice};
+use quorate::{ProducerRecord, TopicOptions, large_record_advice};
 
 use super::ProduceArgs;
 use super::input::Input;
