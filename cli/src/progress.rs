@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use bytesize::ByteSize;
 use indicatif::{HumanDuration, ProgressBar, ProgressDrawTarget, ProgressStyle};
-use quorate::{Client, ClusterInfo, PartitionIndex, Tasks, TopicId};
+use quorate::{Client, ClusterInfo, Departure, PartitionIndex, Tasks, TopicId};
 use quorate_cluster_config::visible;
 use serde_json::{Value, json};
 
@@ -87,6 +87,16 @@ fn waits_for(tasks: &Tasks) -> Option<String> {
     })
 }
 
+/// Returns the reason why the removal of a dead node cannot finish until the operator acts.
+async fn blocked_removal(context: &Context, client: &Client, tasks: &Tasks) -> Option<String> {
+    if !tasks.leaving.iter().any(|leaving| leaving.departure == Departure::Dead) {
+        return None;
+    }
+    let conditions = context.renewed().within("fetching node conditions", client.conditions()).await.ok()?;
+    let condition = conditions.into_iter().find(|condition| condition.kind == "removal_waits")?;
+    Some(format!("node {}: {}", condition.node, condition.message))
+}
+
 /// A progress indicator on stderr.
 pub(crate) enum Display {
     Bar(ProgressBar),
@@ -110,9 +120,9 @@ impl Display {
         Self::Lines { format, last: None }
     }
 
-    fn show(&mut self, progress: &Progress, left: Option<Duration>, tasks: &Tasks) {
+    fn show(&mut self, progress: &Progress, left: Option<Duration>, waits: Option<String>) {
         let (done, total) = progress.bytes();
-        let waits = waits_for(tasks);
+        let left = left.filter(|_| waits.is_none() || progress.left == 0);
         let replicas = format!("{} moving, {} done", count(progress.left as u64, "replica"), progress.moved);
         let json = json!({
             "replicas_left": progress.left,
@@ -123,6 +133,7 @@ impl Display {
             "waiting": waits,
         });
         let has_line = progress.left > 0 || waits.is_some();
+        let waits = waits.map(|waits| if progress.left > 0 { format!("{replicas}; {waits}") } else { waits });
         let left = left.filter(|_| progress.left > 0);
         let left = left.map(|left| format!(", {} left", HumanDuration(left))).unwrap_or_default();
         let line =
@@ -201,7 +212,8 @@ async fn look(
                 if followed.done || began.elapsed() + POLL_INTERVAL >= wait {
                     return Ok(followed);
                 }
-                display.show(&progress, progress.time_remaining(began, done_at_first), &tasks);
+                let waits = blocked_removal(context, client, &tasks).await.or_else(|| waits_for(&tasks));
+                display.show(&progress, progress.time_remaining(began, done_at_first), waits);
             }
             Err(failure) if heard.elapsed() >= UNRESPONSIVE_MAX => return Err(failure),
             Err(_) => {}

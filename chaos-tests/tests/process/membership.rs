@@ -68,6 +68,11 @@ async fn an_operator_removes_a_dead_node_which_then_cannot_start() {
     let said = run(&cluster, &[&remove[..], &["--wait", "0s"]].concat()).await;
     assert!(said.starts_with("node 3 is leaving"), "{said}");
     // The node has the only replica of a partition, so the removal waits.
+    let explained = async || {
+        let said = cluster.cli().run(&[&remove[..], &["--wait", "2s"]].concat(), b"").await.stderr;
+        if said.contains("partitions of orders have no other replica") { Ok(()) } else { Err(said) }
+    };
+    until("the command says why it waits", WITHIN, explained).await;
     let said = run(&cluster, &recommended(&advice("remove 3 --cancel").await, "node remove 3 --cancel")).await;
     assert_eq!(said, "node 3 remains in the cluster\n");
     let said = run(&cluster, &["cluster", "rebalance", "--wait", "0s"]).await;
