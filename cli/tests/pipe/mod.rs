@@ -24,7 +24,7 @@ fn a_batch_whose_command_fails_commits_nothing() {
         ("--command-timeout 100ms -- sleep 600", "did not finish"),
         ("-- yes", "more than 64 MiB"),
         ("-- seq 1000001", "more than 1000000 lines"),
-        ("-- head -c 2000000 /dev/zero", "a result exceeds"),
+        ("-- head -c 2000000 /dev/zero", "a result exceeds the 1048576 bytes that topic out allows (split it"),
         ("--format json -- echo text", "line 1 of the output"),
         ("--dead-letter dead -- /nonexistent", "cannot run"),
     ] {

@@ -304,10 +304,12 @@ mod tests {
         assert_eq!(
             error.to_string(),
             "the record is too large: 2000000 bytes encoded, the limit is 1048576; split it, store a reference, or set \
-             the topic's max.message.bytes to allow up to 8 MiB"
+             the topic's max.message.bytes to 8388608"
         );
-        let raised = ProduceError::RecordTooLarge { size: 9_000_000, size_max: 8_388_000 }.to_string();
-        assert!(raised.ends_with("8388000; split it or store a reference"), "{raised}");
+        for (size_max, can_be_raised) in [(65_475, true), (8_388_546, true), (8_388_547, false)] {
+            let text = ProduceError::RecordTooLarge { size: 9_000_000, size_max }.to_string();
+            assert_eq!(text.contains("max.message.bytes"), can_be_raised, "{text}");
+        }
         assert!(!error.is_retryable() && error.has_no_side_effects());
         assert_eq!(error.code(), Some(ErrorCode::TooLarge));
     }

@@ -18,11 +18,11 @@ pub fn record_bytes_max(options: &TopicOptions) -> usize {
     options.max_message_bytes().map_or(RECORD_BYTES_MAX, |_| BATCH_BYTES_MAX - HEADER_SIZE)
 }
 
-/// Returns what to do about a record that exceeds `bytes_max`. Only the default limit can be raised.
+/// Returns what to do about a record that exceeds `bytes_max`. A topic can allow no more than the largest batch.
 #[must_use]
 pub const fn large_record_advice(bytes_max: usize) -> &'static str {
-    if bytes_max == RECORD_BYTES_MAX {
-        "split it, store a reference, or set the topic's max.message.bytes to allow up to 8 MiB"
+    if bytes_max < BATCH_BYTES_MAX - HEADER_SIZE {
+        "split it, store a reference, or set the topic's max.message.bytes to 8388608"
     } else {
         "split it or store a reference"
     }

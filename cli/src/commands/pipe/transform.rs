@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use quorate::{Client, ConsumedRecord, Record, TopicName};
+use quorate::{Client, ConsumedRecord, Record, TopicName, large_record_advice};
 use quorate_cluster_config::{Encoding, decode_text};
 use quorate_views::{Match, RecordFilter, RecordView, quote_json_value};
 
@@ -68,7 +68,12 @@ impl Target {
                 self.name
             ),
             _ if size(record) > self.record_bytes_max => {
-                format!("a result exceeds the {} bytes that topic {} allows", self.record_bytes_max, self.name)
+                format!(
+                    "a result exceeds the {} bytes that topic {} allows ({})",
+                    self.record_bytes_max,
+                    self.name,
+                    large_record_advice(self.record_bytes_max)
+                )
             }
             _ => return Ok(()),
         }))
