@@ -155,12 +155,12 @@ groups:
 
       # The conditions that have no rule of their own, except those that an operator may have chosen, such as open_to_everyone.
       - alert: QuorateNodeCondition
-        expr: quorate_condition{kind=~"certificate.*|client_.*|clock|duplicate_node|journal|key_index|listener_missing|metadata_stopped|open_files|removal_waits|still_leads"} > 0
+        expr: max by (job, kind) (quorate_condition{kind=~"certificate.*|client_.*|clock|duplicate_node|journal|key_index|listener_missing|metadata_stopped|open_files|removal_waits|still_leads"}) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has the condition {{ $labels.kind }}"
-          action: "`quorate cluster health` shows the cause and what to do."
+          summary: "A node has the condition {{ $labels.kind }}"
+          action: "`quorate cluster health` shows the node, the cause and what to do."
 
       - alert: QuorateGroupFallsBehind
         expr: >-
