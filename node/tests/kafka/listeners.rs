@@ -14,7 +14,7 @@ use quorate_testing::Cluster;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    client::{Client, PATIENCE, batch, fetch, produce},
+    client::{Client, PATIENCE, batch, eventually, fetch, produce},
     nodes::Nodes,
 };
 
@@ -214,6 +214,40 @@ async fn a_client_that_asks_the_wrong_node_hears_where_the_leader_is() {
     for endpoints in [&produced.node_endpoints, &fetched.node_endpoints] {
         let found: Vec<_> = endpoints.iter().map(|node| (node.node_id, &*node.host, node.port)).collect();
         assert_eq!(found, [(other.node_id, "localhost", other.port)]);
+    }
+    nodes.stop().await;
+}
+
+/// librdkafka can get stuck at a follower, and then moves only if the leader changes.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_that_ignores_the_leader_sees_it_change_once() {
+    let nodes = Nodes::start(2, |_, _, _| {}).await;
+    let server = nodes.config(0).listen.clone();
+    let config = TopicConfig { partitions: 4, replication_factor: 1, ..TopicConfig::default() };
+    nodes.sdk(&server).await.create_topic(&TopicName::parse("led").unwrap(), config).await.unwrap();
+    let mut client = Client::connect(&server).await;
+    client.wait_for_leaders("led").await;
+    client.wait_for_level("led").await;
+    let metadata = client.call(12, &MetadataRequest::default()).await;
+    let own = metadata.brokers.iter().find(|broker| broker.port == i32::from(server.port())).unwrap().node_id;
+    let elsewhere = metadata.topics[0].partitions.iter().find(|partition| partition.leader_id != own).unwrap();
+    let index = elsewhere.partition_index;
+    let leader = async |client: &mut Client| {
+        let metadata = client.call(12, &MetadataRequest::default()).await;
+        let partition = &metadata.topics[0].partitions[index as usize];
+        (partition.leader_id, partition.leader_epoch)
+    };
+    for is_producer in [true, false] {
+        eventually(async || {
+            let code = match is_producer {
+                true => client.produce("led", index, batch(["one"], ProducerStamp::NONE)).await.error_code,
+                false => client.fetch(&fetch("led", [(index, 0)], PAUSE)).await[0].error_code,
+            };
+            assert_eq!(code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+            (leader(&mut client).await == (own, elsewhere.leader_epoch)).then_some(())
+        })
+        .await;
+        assert_eq!(leader(&mut client).await, (elsewhere.leader_id, elsewhere.leader_epoch));
     }
     nodes.stop().await;
 }

@@ -62,8 +62,7 @@ pub(crate) async fn handle(
 /// reachable majority, it also reports each replica in turn as the leader: that replica may have newer information, and
 /// clients that know of a newer leader keep using it.
 ///
-/// A turn lasts one second. If the leader changes back before librdkafka has moved the partition between its threads, it
-/// keeps sending to the wrong broker until the next election.
+/// A turn lasts one second, because rapid changes leave librdkafka at the wrong broker: see `session/misdirected.rs`.
 pub(crate) fn cluster_view(
     session: &Session,
     member: &Member,

@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use quorate_cluster_config::{NodeId, TopicId};
+use quorate_cluster_config::{NodeId, PartitionId, TopicId};
 use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
     messages::{
@@ -16,10 +16,11 @@ use quorate_kafka_protocol::{
 use quorate_node_broker::limits::MemoryTimeout;
 use quorate_node_cluster::{Member, budget::Claim};
 use quorate_protocol::{PartitionInfo, ReplicaInfo, ReplicaRole, TopicInfo};
+use tokio::time::Instant;
 
 use super::{
     auto_create,
-    describe_cluster::{brokers, cluster_view, controller},
+    describe_cluster::{brokers, cluster_view, controller, has_majority},
 };
 use crate::{
     session::{Session, names::broker, operations},
@@ -72,7 +73,8 @@ async fn handle(
     let bytes = sizes.map(|partitions| TOPIC_BYTES + PARTITION_BYTES * partitions).sum();
     // Without this claim, slow clients that request all topics of a large cluster could exhaust memory.
     let claim = session.memory().extend(claim, bytes).await?;
-    let (nodes, topics) = cluster_view(session, member, &state, |id| wanted.contains(&id));
+    let (nodes, mut topics) = cluster_view(session, member, &state, |id| wanted.contains(&id));
+    release_stuck(session, member.identity.node, &mut topics);
     let reachable = Reachable { version, nodes: nodes.iter().map(|node| node.id).collect() };
     let described = |topic: &TopicInfo, name: Option<String>| {
         let row = state.topic(topic.id).filter(|_| request.include_topic_authorized_operations);
@@ -123,6 +125,20 @@ async fn handle(
         ..MetadataResponse::default()
     };
     Ok((response, claim))
+}
+
+/// Names this node as the leader of the partitions for which the client is stuck here: see `session/misdirected.rs`.
+fn release_stuck(session: &Session, own: NodeId, topics: &mut [TopicInfo]) {
+    let (mut misdirected, now) = (session.misdirected.lock(), Instant::now());
+    for topic in topics {
+        for partition in &mut topic.partitions {
+            let id = PartitionId { topic: topic.id, index: partition.index };
+            let is_led = partition.leader.is_some() && has_majority(&partition.replicas);
+            if is_led && misdirected.take_if_stuck(id, partition.leader_epoch, now) {
+                partition.leader = Some(own);
+            }
+        }
+    }
 }
 
 /// The nodes that the client can connect to.

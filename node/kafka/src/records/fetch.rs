@@ -97,16 +97,14 @@ pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Fram
         drop(response);
         return Err(close_unauthenticated(ApiKey::Fetch).await);
     }
-    if header.version >= LEADER_HINTS_SINCE {
-        add_leader_hints(session, &mut response);
-    }
+    add_leader_hints(session, header.version, &mut response);
     let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
     let records: usize = partitions.filter_map(|partition| partition.records.as_ref()).map(Records::len).sum();
     session.client.count_fetched(records);
     session.encode(&header, response, records).await
 }
 
-fn add_leader_hints(session: &Session, response: &mut FetchResponse) {
+fn add_leader_hints(session: &Session, version: i16, response: &mut FetchResponse) {
     let mut misdirected = Vec::new();
     for topic in &mut response.responses {
         let partitions = topic.partitions.iter_mut();
@@ -120,7 +118,7 @@ fn add_leader_hints(session: &Session, response: &mut FetchResponse) {
             });
         }
     }
-    response.node_endpoints = leader_hints::fill(session, misdirected);
+    response.node_endpoints = leader_hints::fill(session, misdirected, version >= LEADER_HINTS_SINCE);
 }
 
 /// Returns the response once `min_bytes` are available or `max_wait_ms` has elapsed.

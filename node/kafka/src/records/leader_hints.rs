@@ -8,6 +8,7 @@ use quorate_kafka_protocol::{
     ApiKey,
     messages::{CurrentLeader, NodeEndpoint},
 };
+use tokio::time::Instant;
 
 use crate::{
     admin::describe_cluster::{brokers, cluster_view},
@@ -25,8 +26,13 @@ pub(super) struct MisdirectedPartition<'a> {
     pub(super) current_leader: &'a mut CurrentLeader,
 }
 
-/// Fills in the leaders that are known to this node, and returns their endpoints for this client.
-pub(super) fn fill(session: &Session, misdirected: Vec<MisdirectedPartition<'_>>) -> Vec<NodeEndpoint> {
+/// Records the rejections in the session. If the version of the response has hints, fills in the leaders that are known
+/// to this node, and returns their endpoints for this client.
+pub(super) fn fill(
+    session: &Session,
+    misdirected: Vec<MisdirectedPartition<'_>>,
+    has_hints: bool,
+) -> Vec<NodeEndpoint> {
     let Some(member) = session.client.member().ok().filter(|_| !misdirected.is_empty()) else { return Vec::new() };
     let state = member.metadata.state();
     let found = misdirected.into_iter().filter_map(|requested| {
@@ -34,6 +40,10 @@ pub(super) fn fill(session: &Session, misdirected: Vec<MisdirectedPartition<'_>>
         Some((PartitionId { topic, index: names::partition(requested.index).ok()? }, requested.current_leader))
     });
     let found: Vec<_> = found.collect();
+    session.misdirected.lock().record(found.iter().map(|(id, _)| *id), Instant::now());
+    if !has_hints {
+        return Vec::new();
+    }
     let wanted: BTreeSet<TopicId> = found.iter().map(|(id, _)| id.topic).collect();
     let (nodes, topics) = cluster_view(session, member, &state, |id| wanted.contains(&id));
     let partitions = topics.iter().flat_map(|topic| topic.partitions.iter().map(|partition| (topic.id, partition)));

@@ -174,9 +174,7 @@ pub(crate) async fn begin(
             ProduceResponseTopic { name, topic_id, partition_responses: join_all(partitions).await }
         }));
         let mut response = ProduceResponse { responses: responses.await, ..ProduceResponse::default() };
-        if header.version >= LEADER_HINTS_SINCE {
-            add_leader_hints(&session, &mut response);
-        }
+        add_leader_hints(&session, header.version, &mut response);
         if acks == ACKS_NONE { finish_without_response(&response) } else { session.encode(&header, response, 0).await }
     })
 }
@@ -295,7 +293,7 @@ fn keyless_record(batch_index: i32) -> ProduceResponseRecord {
     ProduceResponseRecord { batch_index, batch_index_error_message: Some(message.to_owned()) }
 }
 
-fn add_leader_hints(session: &Session, response: &mut ProduceResponse) {
+fn add_leader_hints(session: &Session, version: i16, response: &mut ProduceResponse) {
     let mut misdirected = Vec::new();
     for topic in &mut response.responses {
         let partitions = topic.partition_responses.iter_mut();
@@ -309,7 +307,7 @@ fn add_leader_hints(session: &Session, response: &mut ProduceResponse) {
             });
         }
     }
-    response.node_endpoints = leader_hints::fill(session, misdirected);
+    response.node_endpoints = leader_hints::fill(session, misdirected, version >= LEADER_HINTS_SINCE);
 }
 
 /// Completes a request with `acks=0`. A failure can only be signaled by closing the connection, after which the client

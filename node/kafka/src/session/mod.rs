@@ -1,6 +1,7 @@
 //! The state of one Kafka connection.
 
 pub(crate) mod fetch_session;
+pub(crate) mod misdirected;
 pub(crate) mod names;
 pub(crate) mod operations;
 pub(crate) mod permissions;
@@ -21,7 +22,7 @@ use quorate_node_cluster::Member;
 use quorate_protocol::ApiError;
 use tokio::time::Instant;
 
-use self::{fetch_session::FetchSession, names::Names, reauthentication::Reauthentication};
+use self::{fetch_session::FetchSession, misdirected::Misdirected, names::Names, reauthentication::Reauthentication};
 use crate::wire::{EncodedResponse, close_reason::CloseReason, memory::ResponseMemory};
 
 /// The state shared by the requests of one connection.
@@ -36,6 +37,7 @@ pub(super) struct Session {
     fetches: AtomicUsize,
     /// Empty while a fetch is running.
     pub(super) fetch_session: Mutex<Option<FetchSession>>,
+    pub(super) misdirected: Mutex<Misdirected>,
     pub(super) reauthentication: Reauthentication,
 }
 
@@ -44,8 +46,8 @@ impl Session {
     pub(crate) fn new(client: ClientSession, expires: Option<Instant>) -> Self {
         let names = Names::of(client.listener.stream().cloned()).with_access(client.access.clone());
         let (memory, reauthentication) = (ResponseMemory(client.memory()), Reauthentication::new(expires));
-        let (client_id, fetches, fetch_session) = Default::default();
-        Self { client, names, memory, client_id, fetches, fetch_session, reauthentication }
+        let (client_id, fetches, fetch_session, misdirected) = Default::default();
+        Self { client, names, memory, client_id, fetches, fetch_session, misdirected, reauthentication }
     }
 
     pub(super) fn memory(&self) -> &ResponseMemory {
