@@ -108,7 +108,8 @@ async fn produce(process: &mut Process, producer: &ThreadedProducer<Deliveries>)
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let partitions: Vec<PartitionKey> = partitions().collect();
     let mut number = 0;
-    loop {
+    // In turn: the checks expect writes to every partition within a timeout, which a random choice may not provide.
+    for &partition in partitions.iter().cycle().skip(random.below(partitions.len() as u64) as usize) {
         tokio::select! {
             _ = pace.tick() => {}
             _ = process.stopped.changed() => return,
@@ -116,7 +117,6 @@ async fn produce(process: &mut Process, producer: &ThreadedProducer<Deliveries>)
         if let Some((_, why)) = producer.client().fatal_error() {
             return process.defects.add(format!("Kafka producer {} had a fatal error: {why}", process.number));
         }
-        let partition = partitions[random.below(partitions.len() as u64) as usize];
         for _ in 0..=random.below(BURST_MAX) {
             send(process, producer, partition, number);
             number += 1;
