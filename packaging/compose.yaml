@@ -1,11 +1,11 @@
-# A three-node cluster on one machine, for development: `docker load -i quorate-0.1.1-image.tar && docker compose up -d`.
+# A three-node cluster on one machine, for development: `docker load -i quorate-0.1.2-image.tar && docker compose up -d`.
 #
 # Clients on this machine connect to localhost:7101, and containers on the network to n1:7101. There is no authentication.
 # `docker compose --profile monitoring up -d` adds Prometheus (http://localhost:9090) and Grafana (http://localhost:3000).
 name: quorate
 
 x-node: &node
-  image: quorate:0.1.1
+  image: quorate:0.1.2
   restart: on-failure
   read_only: true
   cap_drop: [ALL]
