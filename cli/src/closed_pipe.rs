@@ -13,7 +13,8 @@ pub(crate) async fn wait() -> Failure {
     // poll(2) reports a closed reader on every system; tokio does not on macOS. The thread ends with the process.
     let watcher = thread::Builder::new().name("output".to_owned()).spawn(move || {
         let output = io::stdout();
-        let mut watched = [PollFd::from_borrowed_fd(output.as_fd(), PollFlags::empty())];
+        // Linux always reports a hangup, but macOS ignores a descriptor with an empty event mask.
+        let mut watched = [PollFd::from_borrowed_fd(output.as_fd(), PollFlags::HUP)];
         while let Err(rustix::io::Errno::INTR) = poll(&mut watched, None) {}
         if watched[0].revents().intersects(PollFlags::ERR | PollFlags::HUP) {
             _ = tell.send(());

@@ -28,7 +28,7 @@ impl ProcessIdentity {
     }
 
     pub(crate) fn is_running(&self) -> bool {
-        platform::start_time(self.pid).is_some_and(|start_time| start_time == self.start_time)
+        platform::started_at(self.pid, &self.start_time)
     }
 
     /// Sends a signal to this process, never to a later one with the same id.
@@ -60,6 +60,10 @@ mod platform {
         Some(format!("{ticks}@{}", boot.trim()))
     }
 
+    pub(super) fn started_at(pid: u32, recorded: &str) -> bool {
+        start_time(pid).is_some_and(|found| found == recorded)
+    }
+
     /// Opens a descriptor of the process before the check, so that the id cannot pass to another process before the
     /// signal.
     pub(super) fn signal(process: &ProcessIdentity, pid: Pid, signal: Signal) -> Result<bool, Errno> {
@@ -80,21 +84,42 @@ mod platform {
     }
 }
 
-#[cfg(not(target_os = "linux"))]
-mod platform {
+/// Start times from `ps`, which formats them according to the locale and the time zone.
+#[cfg(any(test, not(target_os = "linux")))]
+mod ps {
     use std::process::Command;
 
+    type Environment = &'static [(&'static str, &'static str)];
+
+    const FIXED: Environment = &[("LC_ALL", "C"), ("TZ", "UTC0")];
+    /// Versions up to 0.1.1 recorded local time, in the demo's locale or in the user's.
+    const LEGACY: [Environment; 2] = [&[("LC_ALL", "C")], &[]];
+
+    pub(super) fn start_time(pid: u32) -> Option<String> {
+        start_time_with(pid, FIXED)
+    }
+
+    pub(super) fn started_at(pid: u32, recorded: &str) -> bool {
+        let environments = [FIXED].into_iter().chain(LEGACY);
+        environments.map_while(|environment| start_time_with(pid, environment)).any(|found| found == recorded)
+    }
+
+    pub(super) fn start_time_with(pid: u32, environment: &[(&str, &str)]) -> Option<String> {
+        let mut ps = Command::new("ps");
+        ps.args(["-o", "stat=", "-o", "lstart=", "-p", &pid.to_string()]).envs(environment.iter().copied());
+        let line = String::from_utf8(ps.output().ok()?.stdout).ok()?;
+        let (state, started) = line.trim().split_once(char::is_whitespace)?;
+        (!state.starts_with('Z')).then(|| started.trim().to_owned())
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+mod platform {
     use rustix::io::Errno;
     use rustix::process::{Pid, Signal, kill_process};
 
     use super::ProcessIdentity;
-
-    pub(super) fn start_time(pid: u32) -> Option<String> {
-        let output = Command::new("ps").args(["-o", "stat=", "-o", "lstart=", "-p", &pid.to_string()]).output().ok()?;
-        let line = String::from_utf8(output.stdout).ok()?;
-        let (state, started) = line.trim().split_once(char::is_whitespace)?;
-        (!state.starts_with('Z')).then(|| started.trim().to_owned())
-    }
+    pub(super) use super::ps::{start_time, started_at};
 
     pub(super) fn signal(process: &ProcessIdentity, pid: Pid, signal: Signal) -> Result<bool, Errno> {
         if !process.is_running() {
@@ -136,6 +161,29 @@ mod tests {
         assert_eq!(running_since(&stat("Z", 1)), None);
         assert_eq!(running_since(&stat("Z", 3)), Some("98765"), "its other threads still end");
         assert_eq!(running_since("42 (a"), None);
+    }
+
+    /// Compares the start times of this process as two shells with different settings see them.
+    #[test]
+    fn the_start_time_from_ps_does_not_depend_on_the_locale_or_the_time_zone() {
+        if let Ok(recorded) = std::env::var("PARENT_START_TIME") {
+            let parent = std::os::unix::process::parent_id();
+            assert_eq!(ps::start_time(parent).unwrap(), recorded);
+            assert!(ps::started_at(parent, &recorded));
+            assert!(!ps::started_at(parent, "Thu Jan  1 00:00:00 1970"));
+            for environment in [&[("LC_ALL", "C")][..], &[]] {
+                let legacy = ps::start_time_with(parent, environment).unwrap();
+                assert!(legacy != recorded && ps::started_at(parent, &legacy), "{legacy}");
+            }
+            return;
+        }
+        let Some(recorded) = ps::start_time(std::process::id()) else {
+            return println!("skipped: no ps that supports lstart is installed");
+        };
+        let mut child = Command::new(std::env::current_exe().unwrap());
+        child.args(["--exact", std::thread::current().name().unwrap()]).env("PARENT_START_TIME", recorded);
+        let output = child.env("LC_ALL", "en_AU.UTF-8").env("TZ", "AEST-10").output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stdout).contains(" 1 passed"), "{output:?}");
     }
 
     #[test]

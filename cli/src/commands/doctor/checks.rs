@@ -58,6 +58,10 @@ impl Finding {
     }
 }
 
+/// The checks of the file system type, the time service and the memory rely on interfaces of Linux.
+const IS_LINUX: bool = cfg!(target_os = "linux");
+const NOT_CHECKED: &str = "not checked on this system";
+
 /// Runs all checks.
 pub(super) fn all(directory: &Path) -> Vec<Finding> {
     // The node creates its directory itself. Until then, check the nearest parent that exists.
@@ -69,6 +73,7 @@ const FILE_SYSTEM: &str = "file system";
 
 fn file_system(directory: &Path) -> Finding {
     match rustix::fs::statfs(directory) {
+        Ok(_) if !IS_LINUX => Finding::ok(FILE_SYSTEM, NOT_CHECKED),
         // The field's type differs between systems.
         #[expect(clippy::cast_possible_truncation, reason = "magic numbers have 32 bits")]
         Ok(found) => judge_file_system(found.f_type as u32),
@@ -210,10 +215,11 @@ const EARLIEST: Duration = Duration::from_secs(1_704_067_200);
 fn clock() -> Finding {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let markers = ["/run/systemd/timesync/synchronized", "/run/chrony/chronyd.pid", "/run/chrony", "/run/ntpd.pid"];
-    judge_clock(since, markers.iter().any(|marker| Path::new(marker).exists()))
+    judge_clock(since, IS_LINUX.then(|| markers.iter().any(|marker| Path::new(marker).exists())))
 }
 
-fn judge_clock(since: Duration, kept: bool) -> Finding {
+/// `synchronized` is `None` where time services cannot be detected.
+fn judge_clock(since: Duration, synchronized: Option<bool>) -> Finding {
     let found = humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + since).to_string();
     if since < EARLIEST {
         return Finding::new(
@@ -223,7 +229,8 @@ fn judge_clock(since: Duration, kept: bool) -> Finding {
             "the time is wrong, and retention and record timestamps depend on it; set the clock",
         );
     }
-    if !kept {
+    let Some(synchronized) = synchronized else { return Finding::ok(CLOCK, found) };
+    if !synchronized {
         let advice = "chrony, ntpd or systemd-timesyncd not found; time-based retention relies on this clock, though \
                       nothing else does";
         return Finding::new(CLOCK, Verdict::Warning, found, advice);
@@ -235,14 +242,34 @@ const MEMORY: &str = "memory";
 const MEMORY_WANTED: u64 = 1 << 30;
 
 fn memory() -> Finding {
-    judge_memory(&fs::read_to_string("/proc/meminfo").unwrap_or_default())
+    if !IS_LINUX {
+        return Finding::ok(MEMORY, NOT_CHECKED);
+    }
+    let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let limit = memory_limit(Path::new("/sys/fs/cgroup"), &cgroups);
+    judge_memory(&fs::read_to_string("/proc/meminfo").unwrap_or_default(), limit)
 }
 
-/// From the text of `/proc/meminfo`.
-fn judge_memory(meminfo: &str) -> Finding {
+/// Returns the lowest memory limit of the cgroups (v2 or v1) in the text of `/proc/self/cgroup` and of their ancestors.
+fn memory_limit(root: &Path, cgroups: &str) -> Option<u64> {
+    let limits = cgroups.lines().filter_map(|line| {
+        let (controller, cgroup) = line.split_once(':')?.1.split_once(":/")?;
+        let file = match controller {
+            "" => "memory.max",
+            "memory" => "memory.limit_in_bytes",
+            _ => return None,
+        };
+        let files = Path::new(cgroup).ancestors().map(|ancestor| root.join(controller).join(ancestor).join(file));
+        files.filter_map(|path| fs::read_to_string(path).ok()?.trim().parse::<u64>().ok()).min()
+    });
+    limits.min()
+}
+
+/// Judges the smaller of the total in the text of `/proc/meminfo` and the cgroup's limit.
+fn judge_memory(meminfo: &str, limit: Option<u64>) -> Finding {
     let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"));
     let kib: Option<u64> = total.and_then(|total| total.split_whitespace().next()?.parse().ok());
-    match kib.map(|kib| kib.saturating_mul(1 << 10)) {
+    match kib.map(|kib| kib.saturating_mul(1 << 10).min(limit.unwrap_or(u64::MAX))) {
         None => Finding::new(
             MEMORY,
             Verdict::Warning,
@@ -250,7 +277,7 @@ fn judge_memory(meminfo: &str) -> Finding {
             "not reported by this system; a node should have at least 1 GiB",
         ),
         Some(bytes) if bytes < MEMORY_WANTED => {
-            let advice = "lower log.tail_cache_bytes and limits.*_in_flight, or use a machine with 1 GiB or more";
+            let advice = "lower log.tail_cache_bytes and limits.*_in_flight, or give the node 1 GiB or more";
             Finding::new(MEMORY, Verdict::Warning, ByteSize(bytes).to_string(), advice)
         }
         Some(bytes) => Finding::ok(MEMORY, ByteSize(bytes).to_string()),
@@ -304,8 +331,30 @@ mod tests {
             verdicts([Some(1_024), Some(8_192), Some(65_536), None].map(judge_open_files)),
             [Bad, Warning, Ok, Ok]
         );
-        let meminfo = ["MemTotal:  524288 kB\nMemFree: 1 kB", "MemTotal: 16384000 kB", ""].map(judge_memory);
-        assert_eq!(verdicts(meminfo), [Warning, Ok, Warning]);
+        let meminfo = ["MemTotal:  524288 kB\nMemFree: 1 kB", "MemTotal: 16384000 kB", ""];
+        assert_eq!(verdicts(meminfo.map(|text| judge_memory(text, None))), [Warning, Ok, Warning]);
+    }
+
+    #[test]
+    fn memory_is_limited_by_the_cgroup_and_its_ancestors() {
+        let root = tempfile::tempdir().unwrap();
+        for (file, limit) in [
+            ("slice/memory.max", "2000\n"),
+            ("slice/small/memory.max", "1000\n"),
+            ("slice/unlimited/memory.max", "max\n"),
+            ("memory/memory.limit_in_bytes", "3000\n"),
+        ] {
+            let path = root.path().join(file);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, limit).unwrap();
+        }
+        let cgroups = ["0::/slice/small", "0::/slice/unlimited", "5:cpu:/slice\n4:memory:/docker/1\n0::/", "0::/", ""];
+        let limits = cgroups.map(|cgroups| memory_limit(root.path(), cgroups));
+        assert_eq!(limits, [Some(1_000), Some(2_000), Some(3_000), None, None]);
+
+        let meminfo = "MemTotal: 16384000 kB";
+        assert_eq!(judge_memory(meminfo, Some(512 << 20)).verdict, Verdict::Warning);
+        assert_eq!(judge_memory(meminfo, Some(1 << 60)), judge_memory(meminfo, None));
     }
 
     #[test]
@@ -323,8 +372,13 @@ mod tests {
     fn a_clock_of_the_past_is_wrong() {
         use Verdict::{Bad, Ok, Warning};
         let now = Duration::from_secs(1_800_000_000);
+        assert_eq!(verdicts([judge_clock(Duration::ZERO, None), judge_clock(now, None)]), [Bad, Ok]);
         assert_eq!(
-            verdicts([judge_clock(Duration::ZERO, true), judge_clock(now, false), judge_clock(now, true)]),
+            verdicts([
+                judge_clock(Duration::ZERO, Some(true)),
+                judge_clock(now, Some(false)),
+                judge_clock(now, Some(true))
+            ]),
             [Bad, Warning, Ok]
         );
     }

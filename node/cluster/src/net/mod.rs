@@ -51,8 +51,17 @@ pub struct TcpNet;
 impl Listener for TcpListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>> {
         Box::pin(async move {
-            let (stream, from) = TcpListener::accept(self).await?;
-            tune(&stream)?;
+            let (stream, from) = loop {
+                match TcpListener::accept(self).await {
+                    // Callers pause after an error, which the failure of one connection does not justify.
+                    Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
+                    accepted => break accepted?,
+                }
+            };
+            // macOS rejects options on a socket that was already reset. The first read then ends that connection.
+            if let Err(error) = tune(&stream) {
+                tracing::debug!(%from, %error, "cannot set the socket options of a connection");
+            }
             Ok((Box::new(stream) as Stream, from))
         })
     }
