@@ -17,6 +17,7 @@ const TESTS: &str = r#"
 
 fn run(runner: &Path, workspace: &Path, arguments: &str) -> (Option<i32>, String) {
     let mut command = Command::new(runner);
+    command.env("CARGO_BUILD_BUILD_DIR", "target");
     let output =
         command.args(arguments.split(' ')).current_dir(workspace).env("CARGO_TARGET_DIR", "target").output().unwrap();
     (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())

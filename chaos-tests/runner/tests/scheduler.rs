@@ -7,6 +7,7 @@ use std::{
     collections::{BTreeSet, HashSet},
     env,
     io::Read,
+    path::{Path, PathBuf},
     process::Command,
     sync::{Mutex, mpsc},
     thread,
@@ -21,6 +22,23 @@ use tokio::{
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
+/// Returns the newest build of the scheduler. `cargo build` puts it beside the programs. `cargo test` leaves it in
+/// `deps/` or in `build/PACKAGE/HASH/out/`, depending on Cargo's version.
+fn library() -> PathBuf {
+    const NAME: &str = "libquorate_scheduler.so";
+    let test = env::current_exe().unwrap();
+    let runner = Path::new(env!("CARGO_BIN_EXE_quorate-test-runner"));
+    let mut paths = vec![runner.with_file_name(NAME), test.with_file_name(NAME)];
+    if let Some(build) = test.ancestors().nth(4).filter(|directory| directory.ends_with("build"))
+        && let Ok(units) = build.join("quorate-scheduler").read_dir()
+    {
+        paths.extend(units.map(|unit| unit.unwrap().path().join("out").join(NAME)));
+    }
+    paths.retain(|path| path.is_file());
+    let newest = paths.into_iter().max_by_key(|path| path.metadata().unwrap().modified().unwrap());
+    newest.unwrap_or_else(|| panic!("{NAME} is missing: run `make build`"))
+}
+
 /// Runs a workload under the scheduler, and returns the exit code and stderr. Call it first in a test: the child exits in it.
 fn scheduled(seed: u64, late: bool, workload: fn()) -> (Option<i32>, String) {
     if env::var_os("IS_CHILD").is_some() {
@@ -28,9 +46,7 @@ fn scheduled(seed: u64, late: bool, workload: fn()) -> (Option<i32>, String) {
         workload();
         std::process::exit(0);
     }
-    // In `deps/`, because `cargo test` does not put it beside the programs.
-    let library = env::current_exe().unwrap().with_file_name("libquorate_scheduler.so");
-    assert!(library.is_file(), "{} is missing: run `make build`", library.display());
+    let library = library();
     let mut child = Command::new(env::current_exe().unwrap());
     child.args(["--exact", thread::current().name().unwrap(), "--nocapture"]).env("IS_CHILD", "1");
     child.env("LD_PRELOAD", library.file_name().unwrap()).env("LD_LIBRARY_PATH", library.parent().unwrap());

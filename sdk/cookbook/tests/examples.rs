@@ -2,15 +2,20 @@
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
-use std::process::Command;
+use std::{env, path::PathBuf, process::Command};
 
 use quorate_testing::simulation::IS_SUPPORTED;
 
 fn example(name: &str) -> Command {
-    let programs = std::env::current_exe().unwrap();
-    let program = programs.parent().unwrap().parent().unwrap().join("examples").join(name);
-    assert!(program.is_file(), "{} is missing; examples are built by --all-targets", program.display());
-    Command::new(program)
+    // The depth of a test below `target/debug` depends on Cargo's version. With `build.build-dir` it is elsewhere, so
+    // the test runner names the directory.
+    let test = env::current_exe().unwrap();
+    let named = env::var_os("TEST_PROGRAMS_DIR").map(PathBuf::from);
+    let directories = named.as_deref().into_iter().chain(test.ancestors());
+    let program = directories.map(|directory| directory.join("examples").join(name)).find(|path| path.is_file());
+    Command::new(
+        program.unwrap_or_else(|| panic!("the example {name} is missing; examples are built by --all-targets")),
+    )
 }
 
 /// The output of an example that runs with a cluster of its own.
