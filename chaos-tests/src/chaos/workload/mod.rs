@@ -14,6 +14,7 @@ mod mix;
 mod producers;
 mod streams;
 mod transactions;
+mod window;
 
 use std::{
     sync::{

@@ -9,7 +9,7 @@ use tokio::{
     time::{MissedTickBehavior, interval, timeout},
 };
 
-use super::{Process, TIMEOUT, crashable::CrashableClient, paced};
+use super::{Process, TIMEOUT, crashable::CrashableClient, paced, window::Window};
 use crate::{
     chaos::{
         cluster::{connect, partitions, topic_name},
@@ -154,6 +154,7 @@ async fn produce(mut process: Process, producers: Vec<Producer>, delivery_timeou
     let mut pace = interval(paced(pace));
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut deliveries = JoinSet::new();
+    let mut window = Window::new();
     let mut number = 0;
     // In turn, so that even a slow producer soon writes to every partition.
     for &partition in partitions.iter().cycle().skip(random.below(partitions.len() as u64) as usize) {
@@ -162,6 +163,7 @@ async fn produce(mut process: Process, producers: Vec<Producer>, delivery_timeou
             _ = process.stopped.changed() => break,
         }
         while deliveries.try_join_next().is_some() {}
+        let Some(permit) = window.try_acquire(partition) else { continue };
         for _ in 0..=random.below(burst_max) {
             let value = match load {
                 Load::Mixed(_) => Value { process: process.number, number },
@@ -174,9 +176,11 @@ async fn produce(mut process: Process, producers: Vec<Producer>, delivery_timeou
             let begun = process.recorder.begin(process.number, partition, call(Outcome::unseen()));
             let sent = producers[partition.topic as usize].send(record).await;
             let process = process.clone();
+            let permit = permit.clone();
             deliveries.spawn(async move {
                 let outcome = observe(&process, value, sent, delivery_timeout + GRACE).await;
                 process.recorder.end(begun, call(outcome));
+                drop(permit);
             });
         }
     }

@@ -16,7 +16,10 @@ use tokio::{
 };
 
 use super::{COMPRESSIONS, Process, config};
-use crate::chaos::workload::paced;
+use crate::chaos::workload::{
+    paced,
+    window::{Permit, Window},
+};
 use crate::{
     chaos::{cluster::partitions, options::TOPICS, workload::producers::TIMESTAMP_MS},
     history::{Call, Outcome, PartitionKey, PendingOperation, Recorder, Value},
@@ -39,6 +42,7 @@ struct Deliveries(Arc<Recorder>);
 struct Sent {
     number: u64,
     begun: PendingOperation,
+    _permit: Permit,
 }
 
 impl ClientContext for Deliveries {}
@@ -107,6 +111,7 @@ async fn produce(process: &mut Process, producer: &ThreadedProducer<Deliveries>)
     let mut pace = interval(paced(PACE));
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let partitions: Vec<PartitionKey> = partitions().collect();
+    let mut window = Window::new();
     let mut number = 0;
     // In turn: the checks expect writes to every partition within a timeout, which a random choice may not provide.
     for &partition in partitions.iter().cycle().skip(random.below(partitions.len() as u64) as usize) {
@@ -117,19 +122,26 @@ async fn produce(process: &mut Process, producer: &ThreadedProducer<Deliveries>)
         if let Some((_, why)) = producer.client().fatal_error() {
             return process.defects.add(format!("Kafka producer {} had a fatal error: {why}", process.number));
         }
+        let Some(permit) = window.try_acquire(partition) else { continue };
         for _ in 0..=random.below(BURST_MAX) {
-            send(process, producer, partition, number);
+            send(process, producer, partition, number, permit.clone());
             number += 1;
         }
     }
 }
 
-fn send(process: &Process, producer: &ThreadedProducer<Deliveries>, partition: PartitionKey, number: u64) {
+fn send(
+    process: &Process,
+    producer: &ThreadedProducer<Deliveries>,
+    partition: PartitionKey,
+    number: u64,
+    permit: Permit,
+) {
     let call = |outcome| Call::Send { number, outcome };
     let begun = process.recorder.begin(process.number, partition, call(Outcome::unseen()));
     let value = Value { process: process.number, number }.encode();
     let (topic, _) = TOPICS[partition.topic as usize];
-    let record = BaseRecord::<(), [u8], _>::with_opaque_to(topic, Box::new(Sent { number, begun }));
+    let record = BaseRecord::<(), [u8], _>::with_opaque_to(topic, Box::new(Sent { number, begun, _permit: permit }));
     let record = record.partition(partition.index.cast_signed()).payload(&value[..]).timestamp(TIMESTAMP_MS);
     // The client has not taken the record, for example because too many wait.
     if let Err((error, record)) = producer.send(record) {
