@@ -100,6 +100,9 @@ impl Cli {
         }
         process.args(arguments).envs(self.servers.iter().map(|servers| ("QUORATE_SERVER", servers)));
         process.envs(self.login.iter().map(|login| ("QUORATE_TOKEN", login)));
+        // Keeps the contexts and the local cluster of the user who runs the tests out of reach.
+        let empty = tempfile::tempdir().unwrap_or_else(|error| panic!("cannot run {command}: {error}"));
+        process.env("XDG_STATE_HOME", empty.path()).env("XDG_CONFIG_HOME", empty.path());
         if let Some((home, user)) = &self.home {
             process.env_remove("XDG_STATE_HOME").env_remove("XDG_CONFIG_HOME").env("HOME", home).env("USER", user);
         }

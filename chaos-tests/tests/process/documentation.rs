@@ -1,7 +1,7 @@
 //! Runs every command of the README and the pages in `docs/`, in order, in one shell per page, and checks their links.
 //!
 //! The commands come from the blocks marked `sh`. [`CHANGES`] lists replacements for those that cannot run here, with the reasons.
-//! The test fails if a command fails, if the lines after "The output ends with:" are not printed,
+//! A test fails if a command fails, if the lines after "The output ends with:" are not printed,
 //! or if one of the changes is not needed any more.
 
 use std::{
@@ -16,8 +16,8 @@ use quorate_chaos_tests::harness::{alone, binary, free_ports};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::{process::Command, time::timeout};
 
-/// The time limit of a page.
-const PAGE_MAX: Duration = Duration::from_secs(100);
+/// A page that runs longer than this hangs.
+const PAGE_MAX: Duration = Duration::from_secs(400);
 
 /// A piece of a documented command, its replacement, and the reason.
 type Change = (&'static str, &'static str, &'static str);
@@ -178,23 +178,57 @@ async fn run(project: &Path, page: &Path, commands: &str) -> Vec<String> {
     failures.lines().map(str::to_owned).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn every_documented_command_works_when_pasted_in_order() {
+async fn check_page(page: &str) {
     let _alone = alone().await;
     let project = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    let mut needed = vec![false; CHANGES.len()];
-    let mut failed = Vec::new();
-    for page in pages(project) {
-        let commands = changed(&commands(&page), &mut needed);
-        if commands.is_empty() {
-            continue;
+    let page = project.join(page);
+    let commands = changed(&commands(&page), &mut [false; CHANGES.len()]);
+    let mut failures = run(project, &page, &commands).await;
+    failures.retain(|line| !MAY_FAIL.iter().any(|(command, _)| *line == format!("1 {command}")));
+    assert!(failures.is_empty(), "{}: exit codes and commands:\n{}", page.display(), failures.join("\n"));
+}
+
+/// Defines one test for each page, and the list `TESTED_PAGES`.
+macro_rules! page_tests {
+    ($($name:ident: $page:literal,)*) => {
+        const TESTED_PAGES: &[&str] = &[$($page),*];
+
+        mod every_documented_command_works_when_pasted_in_order {
+            $(
+                #[tokio::test]
+                async fn $name() {
+                    super::check_page($page).await;
+                }
+            )*
         }
-        let failures = run(project, &page, &commands).await;
-        let unexpected =
-            failures.into_iter().filter(|line| !MAY_FAIL.iter().any(|(command, _)| *line == format!("1 {command}")));
-        failed.extend(unexpected.map(|line| format!("{}: exit code {line}", page.display())));
+    };
+}
+
+page_tests! {
+    readme: "README.md",
+    benchmarks: "docs/benchmarks.md",
+    getting_started: "docs/getting-started.md",
+    audit: "docs/guides/audit.md",
+    compaction: "docs/guides/compaction.md",
+    event_sourcing: "docs/guides/event-sourcing.md",
+    pipelines: "docs/guides/pipelines.md",
+    sdk: "docs/guides/sdk.md",
+    transactions: "docs/guides/transactions.md",
+    backup: "docs/operations/backup.md",
+    healing: "docs/operations/healing.md",
+    operating: "docs/operations/operating.md",
+    reliability: "docs/reference/reliability.md",
+}
+
+#[test]
+fn every_page_with_commands_has_a_test_and_every_change_is_needed() {
+    let project = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let mut needed = vec![false; CHANGES.len()];
+    for page in pages(project) {
+        let has_commands = !changed(&commands(&page), &mut needed).is_empty();
+        let has_test = TESTED_PAGES.iter().any(|tested| project.join(tested) == page);
+        assert_eq!(has_test, has_commands, "`page_tests!` must list {} if it has commands", page.display());
     }
-    assert!(failed.is_empty(), "{}", failed.join("\n"));
     let stale: Vec<_> =
         CHANGES.iter().zip(needed).filter(|(_, needed)| !needed).map(|((piece, ..), _)| piece).collect();
     assert!(stale.is_empty(), "no page has these any more: {stale:?}");

@@ -2,21 +2,42 @@
 
 use std::time::Duration;
 
-use quorate_chaos_tests::harness::{Cluster, NodeKind, alone, until};
-
-/// More than the free space of any disk.
-const RESERVE: (&str, &str) = ("QUORATE_LOG__RESERVE_BYTES", "1TiB");
+use quorate_chaos_tests::{
+    harness::{Cluster, Node, NodeKind, alone, until},
+    node_faults::NodeFaults,
+};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn records_are_refused_reads_and_trims_go_on_and_all_heals_when_there_is_room() {
+    fill_and_free(NodeKind::PowerLoss, |node, full| {
+        node.set_faults(NodeFaults { full, ..NodeFaults::default() }).unwrap();
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_shipped_node_compares_its_reserve_with_the_real_free_space() {
+    let disk = rustix::fs::statvfs(std::env::temp_dir()).unwrap();
+    // The margin allows for space that is freed during the test.
+    if disk.f_bavail.saturating_mul(disk.f_frsize) > 1_000 << 30 {
+        return println!("skipped: the disk has more free space than the largest reserve");
+    }
+    fill_and_free(NodeKind::Shipped, |node, full| {
+        node.settings = Vec::from_iter(full.then(|| ("QUORATE_LOG__RESERVE_BYTES".to_owned(), "1TiB".to_owned())));
+    })
+    .await;
+}
+
+/// Restarts a cluster with full disks, and then with free space. `set_full` is called while a node is stopped.
+async fn fill_and_free(kind: NodeKind, set_full: fn(&mut Node, bool)) {
     let _alone = alone().await;
-    let mut cluster = Cluster::start(NodeKind::Shipped, 3).await;
+    let mut cluster = Cluster::start(kind, 3).await;
     let client = cluster.client().await;
     let topic = cluster.create_topic(&client, "orders", 1).await;
     cluster.cli().ok(&["produce", "orders"], b"one\ntwo\nthree\n").await;
     for node in &mut cluster.nodes {
         node.stop().await;
-        node.settings = vec![(RESERVE.0.to_owned(), RESERVE.1.to_owned())];
+        set_full(node, true);
         node.start();
     }
     cluster.wait_until_up().await;
@@ -36,7 +57,7 @@ async fn records_are_refused_reads_and_trims_go_on_and_all_heals_when_there_is_r
 
     for node in &mut cluster.nodes {
         node.stop().await;
-        node.settings.clear();
+        set_full(node, false);
         node.start();
     }
     cluster.wait_until_up().await;

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use futures::{StreamExt, stream::FuturesUnordered};
 use quorate_chaos_tests::harness::{Cluster, Node, NodeKind, alone, until};
 
 const TIMEOUT: &str = "3s";
-/// The timeout plus the program's own margin, and time for a slow machine.
-const ENDS_WITHIN: Duration = Duration::from_secs(6);
+/// The timeout of a command that starts last and must end last. Unlike a fixed limit, it is delayed by a busy machine.
+const CONTROL_TIMEOUT: &str = "6s";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_command_outlasts_its_timeout_while_a_majority_hangs() {
@@ -29,21 +30,17 @@ async fn no_command_outlasts_its_timeout_while_a_majority_hangs() {
         &["consume", "orders"],
         &["bench", "produce", "--topic", "orders", "--messages", "10"],
     ];
-    let mut running = tokio::task::JoinSet::new();
+    let mut lines = Vec::new();
     for servers in [live.as_str(), &hung, &all] {
-        for command in commands {
-            let arguments = [command, &["--timeout", TIMEOUT, "--server", servers]].concat();
-            let (cli, arguments) = (cli.clone(), arguments.into_iter().map(str::to_owned).collect::<Vec<_>>());
-            running.spawn(async move {
-                let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-                cli.run(&arguments, b"during\n").await
-            });
-        }
+        lines.extend(commands.map(|command| [command, &["--timeout", TIMEOUT, "--server", servers]].concat()));
     }
-    while let Some(ran) = running.join_next().await {
-        let ran = ran.unwrap();
+    lines.push(vec!["topic", "list", "--timeout", CONTROL_TIMEOUT, "--server", &hung]);
+    let running: FuturesUnordered<_> = lines.iter().map(|line| cli.run(line, b"during\n")).collect();
+    let ended: Vec<_> = running.collect().await;
+    let last = ended.last().unwrap();
+    assert!(last.command.contains(CONTROL_TIMEOUT), "it outlasted a command with twice its timeout: {last:?}");
+    for ran in ended {
         println!("{:.2} s, exit code {:?}: {}", ran.took.as_secs_f64(), ran.code, ran.stderr.trim_end());
-        assert!(ran.took <= ENDS_WITHIN, "{ran:?}");
         assert!(ran.code == Some(0) || ran.stderr.lines().count() == 1, "{ran:?}");
         let changes = ["create", "produce", "delete"].iter().any(|change| ran.command.contains(change));
         assert!(!changes || ran.code == Some(1), "no majority can have agreed: {ran:?}");

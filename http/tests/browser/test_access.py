@@ -71,7 +71,7 @@ class Sessions(Case):
         self.browser.command("Network.clearBrowserCookies")
         self.open("/console/topics")
         self.browser.go("secret", name=token, secret=secret)
-        self.browser.says(token, "header", seconds=5)
+        self.browser.says(token, "header")
         self.browser.says("Topics", "h1")
 
     def test_a_session_works_at_all_nodes_and_ends_with_its_token(self):
@@ -81,7 +81,7 @@ class Sessions(Case):
         self.open("/console", node=3)
         self.browser.says("The cluster is healthy")
         self.cluster.run("token", "revoke", "anna/laptop")
-        self.browser.says("Log in", "h1", seconds=10)
+        self.browser.says("Log in", "h1")
         for node in self.cluster.nodes:
             self.open("/console", node)
             self.assertEqual(self.browser.status(), 401)

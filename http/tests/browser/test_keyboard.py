@@ -17,7 +17,7 @@ class WithoutScripts(Case):
         go("Topics")
         go("Create a topic")
         go("Create", name="orders")
-        says("No records yet", seconds=5)
+        says("No records yet")
         self.assertNotIn("Follow", self.browser.text(), "scripts run")
         for value in ["new", "paid"]:
             go("Write a record")
@@ -64,7 +64,7 @@ class WithoutScripts(Case):
         self.browser.keys(TAB)
         self.assertTrue(self.browser.run("return document.activeElement.matches('main *')"))
         self.browser.go("Drain")
-        self.browser.says("drained", "#node-1", seconds=5)
+        self.browser.says("drained", "#node-1")
         self.browser.go("Undrain")
         self.browser.says("up", "#node-1 .state")
         self.browser.go("Reassignments")

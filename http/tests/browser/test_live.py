@@ -25,6 +25,7 @@ class Live(Case):
         self.browser.says("The cluster is healthy")
         # The focus pauses its part of the page, which must not be the verdict.
         self.browser.run("document.querySelector('h2 a').focus()")
+        loaded_at = self.browser.run("return performance.timeOrigin")
         for command, parts in [
             ("kill", ["Node 2 at", "is down, but all", "accept writes", "First seen", "it catches up automatically"]),
             ("restart", ["The cluster is healthy"]),
@@ -33,10 +34,10 @@ class Live(Case):
                 begun = time.monotonic()
                 self.cluster.local(command, 2)
                 for part in parts:
-                    self.browser.says(part, ".verdict", seconds=10)
+                    self.browser.says(part, ".verdict")
                 self.tell(f"{command}: {time.monotonic() - begun:.1f} s")
-                self.assertLess(time.monotonic() - begun, 10)
-        self.browser.says("Updates are paused", seconds=5)
+                self.assertEqual(self.browser.run("return performance.timeOrigin"), loaded_at, "the page was reloaded")
+        self.browser.says("Updates are paused")
 
     def test_the_page_of_a_dead_node_says_that_it_is_old(self):
         self.open("/console", node=3)

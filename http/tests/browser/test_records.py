@@ -143,7 +143,7 @@ class Records(Case):
         self.browser.says("of them skipped", "#progress")
         self.assertLessEqual(self.browser.run("return document.getElementById('records').rows.length"), 200)
         self.browser.press("Stop following")
-        self.browser.says("Stopped following", "#progress", seconds=5)
+        self.browser.says("Stopped following", "#progress")
 
     def test_without_a_partition_a_search_is_not_called_complete(self):
         self.cluster.create("single", partitions=3, replicas=1)

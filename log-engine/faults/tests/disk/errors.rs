@@ -147,13 +147,15 @@ fn a_slow_disk_takes_its_time_and_succeeds() {
     assert!(begun.elapsed() >= delay && disk.struck(slow) == 1);
     assert_eq!(disk.bytes(&at("a")), b"slow");
     // A slow write does not delay other operations.
-    let begun = Instant::now();
     let seconds = Duration::from_secs(5);
-    disk.inject(Filter::on(OperationKind::Write), Fault::Slow { min: seconds, max: seconds });
-    let (other, vfs) = (file.clone(), vfs.clone());
-    std::thread::spawn(move || write(&other, b"very slow", 0));
+    let very_slow = disk.inject(Filter::on(OperationKind::Write), Fault::Slow { min: seconds, max: seconds });
+    let other = file.clone();
+    let writing = std::thread::spawn(move || write(&other, b"very slow", 0));
+    while disk.struck(very_slow) == 0 && !writing.is_finished() {
+        std::thread::sleep(Duration::from_millis(1));
+    }
     vfs.create(&at("b")).unwrap();
-    assert!(read(&file, 0, 9).unwrap() == b"slow" && begun.elapsed() < seconds);
+    assert!(read(&file, 0, 9).unwrap() == b"slow" && !writing.is_finished());
 }
 
 #[test]
