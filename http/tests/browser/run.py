@@ -14,7 +14,7 @@ from cluster import Case
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("programs", help="the directory with quorate and quorate-node")
+    parser.add_argument("programs", help="the directory with quorate, quorate-node and quorate-chaos")
     parser.add_argument("pictures", nargs="?", help="a directory that gets a picture of each page and look")
     parser.add_argument("-k", action="append", default=[], metavar="PART", help="only tests with this in their name")
     arguments = parser.parse_args()
