@@ -26,7 +26,8 @@ fn value(number: u32, codec: &str) -> String {
 /// The number of records left in each partition of topic `orders`. The first 100 of partition 0 were trimmed.
 const RECORDS: [usize; 2] = [684, 756];
 /// Each release, with the committed offsets of group `billing` in these partitions.
-const RELEASES: [(&str, [u64; 2]); 3] = [("8424bcc", [777, 23]), ("0085273", [784, 16]), ("cf08a5b0", [776, 24])];
+const RELEASES: [(&str, [u64; 2]); 4] =
+    [("8424bcc", [777, 23]), ("0085273", [784, 16]), ("cf08a5b0", [776, 24]), ("63e2d61f", [776, 24])];
 
 /// The records of one partition with their offsets, in the order of reading.
 fn partition(read: &str, partition: u32) -> Vec<(u64, &str)> {

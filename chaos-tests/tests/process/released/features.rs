@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use super::{CONNECT_MAX, fixtures, node_in, unpack};
 
 /// The releases that have such a fixture. All but the first have an archive.
-const RELEASES: [&str; 2] = ["0085273", "cf08a5b0"];
+const RELEASES: [&str; 3] = ["0085273", "cf08a5b0", "63e2d61f"];
 
 /// Returns the files of a release, and a node with its data and its archive that is not running yet.
 pub(super) async fn files_of(release: &str) -> (TempDir, Node) {
@@ -66,6 +66,12 @@ async fn assert_has_everything(files: &Path, client: &Client, cli: &Cli) {
     if files.join("records/events").exists() {
         assert_eq!(output(cli, "consume events --key key3 --format %v,").await, "event 3,event 10,event 17,");
         assert!(cli.run(&["topic", "delete", "events", "--yes"], b"").await.stderr.contains("protected"));
+    }
+    if files.join("records/restored").exists() {
+        assert!(grants.contains("shipperappendorders"), "{grants}");
+        assert_eq!(output(cli, "consume accounts --key key3 --format %v,").await, "account 3,account 10,account 17,");
+        let version = fs::read_to_string(files.join("key-version")).unwrap();
+        assert_eq!(output(cli, "get restored key1 --key-version").await, version);
     }
 }
 
