@@ -81,13 +81,7 @@ async fn create(client: &Client, name: &str, options: TopicOptionChanges) -> Res
 }
 
 async fn pause_healing(client: &Client) -> Result<()> {
-    // A new cluster may still have to raise its metadata level.
-    let paused = loop {
-        match client.healing(HealingRequest::Pause(HOUR)).await {
-            Err(error) if error.code() == Some(ErrorCode::NotUpgraded) => tokio::time::sleep(POLL_INTERVAL).await,
-            outcome => break outcome?,
-        }
-    };
+    let paused = client.healing(HealingRequest::Pause(HOUR)).await?;
     assert!(paused.paused_for.is_some());
     assert_eq!(client.healing(HealingRequest::Resume).await?.paused_for, None);
     Ok(())
