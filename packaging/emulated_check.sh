@@ -9,6 +9,9 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 dist=$1 target=$2 arch=aarch64 version=$(packaging/version.sh) port=${BASE_PORT:-17501}
 . packaging/toolchain.sh
+# A node rejects this variable.
+releases=${QUORATE_RELEASES:-}
+unset QUORATE_RELEASES
 work=$(mktemp -d)
 native=$work/x86_64/bin emulated=$work/aarch64/bin
 stop_demo() { "$native/quorate" local stop --dir "$work/demo/cluster" >/dev/null 2>&1 || true; }
@@ -67,8 +70,7 @@ check_mixed() {
 }
 
 check_released() {
-    local check=../shared/released/check
-    if [ -x $check ]; then $check "$emulated"; else echo "skipped: the releases are not beside the checkout"; fi
+    QUORATE_RELEASES=$releases chaos-tests/released/check.sh "$emulated"
 }
 
 check_engine() {
