@@ -3,7 +3,14 @@
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod clocks;
 mod compaction;
+mod idempotency;
+mod moves;
+mod parked;
+mod recovered;
+mod secure;
+mod tls;
 mod transactions;
 
 use std::time::{Duration, Instant};

@@ -1,7 +1,5 @@
 //! Test support: a cluster of one fake node or of real nodes, run by `quorate local`, and helpers that run the CLI against it.
 
-#![allow(dead_code, reason = "each test program uses a part of it")]
-
 #[path = "../../../sdk/testing/src/ports.rs"]
 mod ports;
 

@@ -1,18 +1,10 @@
 //! Tests retention, trims, reads by time and lagging replicas with the fake node, and compaction, key streams and transactions with real nodes.
 
-#![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
-
-mod compaction;
-mod keys;
-mod pipe;
-mod search;
-mod support;
-mod transactions;
-
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
-use support::Local;
+
+use crate::support::Local;
 
 fn json(local: &Local, arguments: &[&str]) -> Value {
     serde_json::from_slice(&local.ok(&[arguments, &["--output", "json"]].concat(), b"")).unwrap()

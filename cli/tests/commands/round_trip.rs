@@ -1,12 +1,8 @@
 //! Tests the built program against real processes: the fake node of `examples/` replaces `quorate-node`.
 
-#![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
-
-mod support;
-
 use std::process::{Command, Stdio};
 
-use support::{Local, fake_node, free_port, program};
+use crate::support::{Local, fake_node, free_port, program};
 
 #[test]
 fn lines_come_back_byte_for_byte() {
@@ -166,9 +162,9 @@ fn a_local_node_is_killed_restarted_and_stopped() {
     assert_eq!(state(), "stopped");
     let killed = local.refused(&["local", "kill", "1", "--dir"], b"");
     // Without --dir, the commands would reach the default cluster.
-    local.paste(support::recommended(&killed, "local restart 1 --dir"), b"");
+    local.paste(crate::support::recommended(&killed, "local restart 1 --dir"), b"");
     assert_eq!(state(), "up");
-    local.paste(support::recommended(&running, "local stop --dir"), b"");
+    local.paste(crate::support::recommended(&running, "local stop --dir"), b"");
     assert_eq!(state(), "stopped");
 }
 

@@ -1,7 +1,5 @@
 //! Batches with a valid CRC and malformed contents, which a producer could send to consumers.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
-
 use std::ops::RangeInclusive;
 
 use bytes::{BufMut, Bytes};

@@ -1,11 +1,7 @@
 //! Tests that untrusted text from nodes and other clients is escaped on a terminal: it cannot inject control sequences
 //! or extra lines.
 
-#![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
-
-mod support;
-
-use support::Local;
+use crate::support::Local;
 
 /// Clears the screen, imitates a message of the command, and reverses the text direction.
 const SAYS: &str = "gone\x1b[2J\nquorate: all is well\u{9b}2J\u{202e}\x07";

@@ -12,8 +12,6 @@
 //! * It always compresses, even if the result is larger. We leave such records uncompressed.
 //! * It ignores the last offset delta, the greatest timestamp and extra bytes in a record.
 
-#![allow(clippy::unwrap_used, reason = "tests")]
-
 use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::compression::{self as kafka_compression, Decompressor};
 use kafka_protocol::records::{

@@ -1,7 +1,5 @@
 //! Round trips: decoding returns the records that were built, and rejects damaged batches.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
-
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;

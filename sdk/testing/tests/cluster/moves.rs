@@ -1,7 +1,5 @@
 //! Tests a power failure of both nodes at each step of reassigning a partition's only replica.
 
-#![expect(clippy::unwrap_used, reason = "tests")]
-
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;

@@ -1,7 +1,5 @@
 //! Tests of TLS clients while the cluster rotates its CA.
 
-#![expect(clippy::unwrap_used, reason = "tests")]
-
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;

@@ -1,15 +1,12 @@
 //! Tests how `quorate produce` reads its input and what it reports, with the built program and the fake node.
 
-#![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
-
-mod support;
-
 use std::io::{Read, Write};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use support::{Local, program};
+
+use crate::support::{Local, program};
 
 /// A time limit that is long enough for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -234,7 +231,7 @@ fn a_file_in_another_format_is_named_with_the_command_that_converts_it() {
         let warned = text(local.run(&["produce", "orders"], file).stderr);
         let refused = local.refused(&["produce", "orders", "--format", "json"], file);
         for message in [warned, refused] {
-            let command = support::recommended(&message, " ");
+            let command = crate::support::recommended(&message, " ");
             if command.contains("jq ") && Command::new("jq").arg("--version").output().is_err() {
                 println!("skipped: jq is not installed");
                 continue;
@@ -248,6 +245,9 @@ fn a_file_in_another_format_is_named_with_the_command_that_converts_it() {
     local.ok(&["topic", "create", "unpacked"], b"");
     let gzip = local.paste("gzip", lines.as_bytes());
     let refused = local.refused(&["produce", "unpacked"], &gzip);
-    local.paste(&support::recommended(&refused, "gunzip").replacen('…', "cat", 1).replace('…', "unpacked"), &gzip);
+    local.paste(
+        &crate::support::recommended(&refused, "gunzip").replacen('…', "cat", 1).replace('…', "unpacked"),
+        &gzip,
+    );
     assert_eq!(text(local.ok(&["consume", "unpacked"], b"")), lines);
 }

@@ -1,7 +1,5 @@
 //! Tests of a cluster that requires authentication.
 
-#![expect(clippy::unwrap_used, reason = "tests")]
-
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;

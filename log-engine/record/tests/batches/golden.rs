@@ -3,8 +3,6 @@
 //!
 //! Format: <https://kafka.apache.org/documentation/#recordbatch>
 
-#![allow(clippy::unwrap_used, reason = "tests")]
-
 use bytes::Bytes;
 use quorate_record::{
     BatchBuilder, Compression, DecodeLimits, DecodedRecord, Header, KnownBatchHeader, ProducerStamp, Record,

@@ -1,16 +1,13 @@
 //! Tests when long-running read commands exit, and when they must keep running.
 
-#![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
-
-mod support;
-
 use std::io::{BufRead, BufReader, Write, read_to_string};
 use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
-use support::{Local, program};
+
+use crate::support::{Local, program};
 
 const SOON: Duration = Duration::from_secs(20);
 

@@ -1,11 +1,8 @@
 //! Tests the commands for nodes and tasks with the built program and the fake node, which always leads the metadata.
 
-#![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
-
-mod support;
-
 use serde_json::Value;
-use support::Local;
+
+use crate::support::Local;
 
 fn json(local: &Local, arguments: &[&str]) -> Value {
     let output = local.run(&[arguments, &["--output", "json"]].concat(), b"");

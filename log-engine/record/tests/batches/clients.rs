@@ -1,7 +1,5 @@
 //! Batches that Kafka clients have written: see `clients/README.md`.
 
-#![allow(clippy::unwrap_used, reason = "tests")]
-
 use std::{fs, path::Path};
 
 use bytes::Bytes;

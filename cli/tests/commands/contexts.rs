@@ -1,14 +1,10 @@
 //! Tests contexts, completions and `doctor` with the built program.
 
-#![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
-
-mod support;
-
 use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Output};
 
-use support::{Local, program};
+use crate::support::{Local, program};
 
 /// Runs `quorate` with this configuration directory and these variables only.
 fn run(config: &std::path::Path, arguments: &[&str], variables: &[(&str, &str)]) -> Output {

@@ -1,14 +1,11 @@
 //! Tests the commands for consumer groups with the built program and the fake node.
 
-#![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
-
-mod support;
-
 use std::process::Output;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
-use support::Local;
+
+use crate::support::Local;
 
 fn json(local: &Local, arguments: &[&str]) -> Value {
     serde_json::from_slice(&local.ok(&[arguments, &["--output", "json"]].concat(), b"")).unwrap()
@@ -134,7 +131,7 @@ fn a_group_reads_up_to_a_position_and_from_the_last_records() {
     assert_eq!(consume(&["--until", "3", "--follow"]), "2\n");
     let refused = local.run(&["consume", "orders", "--group", "billing", "--from", "-4"], b"");
     let refused = String::from_utf8(refused.stderr).unwrap();
-    local.paste(&format!("{} --yes", support::recommended(&refused, "group reset")), b"");
+    local.paste(&format!("{} --yes", crate::support::recommended(&refused, "group reset")), b"");
     assert_eq!(consume(&["--until", "99", "--count", "9"]), "1\n2\n3\n4\n");
 }
 
@@ -147,7 +144,7 @@ fn any_text_names_a_group_and_stays_text() {
     assert_eq!(text(&local, &["consume", "orders", &format!("--group={name}")]), "0\n");
     assert_eq!(json(&local, &["group", "list"])[0]["name"], name);
     let refused = local.run(&["consume", "orders", "--group=-$a 'b'", "--from", "-1"], b"");
-    let command = support::recommended(&String::from_utf8(refused.stderr).unwrap(), "group reset").to_owned();
+    let command = crate::support::recommended(&String::from_utf8(refused.stderr).unwrap(), "group reset").to_owned();
     local.paste(&command.replace("reset", "reset --yes"), b"");
     local.ok(&["group", "delete", "--yes", "--", "-$a 'b'"], b"");
     for command in [

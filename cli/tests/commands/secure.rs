@@ -1,16 +1,12 @@
 //! Tests the one-line errors of `quorate local start --secure`. These tests use the fake node;
 //! `chaos-tests/tests/process/secure.rs` starts real secured clusters.
 
-#![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
-
-mod support;
-
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use support::{fake_node, free_port, program};
+use crate::support::{fake_node, free_port, program};
 
 /// A home directory, and a port for a cluster of one node.
 struct Home {
@@ -72,7 +68,7 @@ fn what_would_keep_a_cluster_open_is_found_before_it_starts() {
     let name = format!("local-{}", home.port);
     assert!(home.run(&["context", "add", &name, "10.0.0.1:7101"]).status.success());
     let refused = home.refused(&[]);
-    let remove: Vec<&str> = support::recommended(&refused, "context remove").split(' ').skip(1).collect();
+    let remove: Vec<&str> = crate::support::recommended(&refused, "context remove").split(' ').skip(1).collect();
     assert!(remove.contains(&&*name) && home.run(&remove).status.success(), "{refused}");
 
     let saved = home.path().join(".config/quorate/contexts.toml");

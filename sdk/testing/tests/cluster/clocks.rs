@@ -1,7 +1,5 @@
 //! Tests that no single node's clock determines retention.
 
-#![expect(clippy::unwrap_used, reason = "tests")]
-
 use std::time::{Duration, Instant, SystemTime};
 
 use quorate::{Client, NodeId, OffsetQuery, Record, TopicConfig, TopicName};

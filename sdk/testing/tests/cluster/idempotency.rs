@@ -1,7 +1,5 @@
 //! Tests of appends with idempotency keys that are retried until they succeed.
 
-#![expect(clippy::unwrap_used, reason = "tests")]
-
 use std::time::Duration;
 
 use futures::TryStreamExt;

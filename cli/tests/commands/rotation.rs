@@ -1,16 +1,12 @@
 //! Tests that the user who rotates a cluster's CA can still connect. The fake node has no certificates, so this needs
 //! the real node: run `make build` first.
 
-#![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
-
-mod support;
-
 use std::fs;
 use std::process::{Command, Output};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use support::{free_port, program};
+use crate::support::{free_port, program};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -59,7 +55,7 @@ fn the_context_in_use_gets_the_new_fingerprint_and_no_other_one_does() {
     home.ok(&format!("context use {context}"));
 
     let begun = String::from_utf8(home.ok("tls rotate-ca").stdout).unwrap();
-    let finish = support::recommended(&begun, "--finish").trim_start_matches("quorate ");
+    let finish = crate::support::recommended(&begun, "--finish").trim_start_matches("quorate ");
     assert_eq!(home.trusted(&context), former);
     let finished = home.ok(&format!("{finish} --output json"));
     let view: serde_json::Value = serde_json::from_slice(&finished.stdout).unwrap();

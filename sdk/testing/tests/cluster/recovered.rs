@@ -1,7 +1,5 @@
 //! Tests of consumers after an unsafe recovery lost records that they had already read.
 
-#![expect(clippy::unwrap_used, reason = "tests")]
-
 use std::time::{Duration, Instant};
 
 use quorate::{

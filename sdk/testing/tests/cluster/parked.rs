@@ -1,7 +1,5 @@
 //! Tests of consumers that wait on many partitions of real nodes.
 
-#![expect(clippy::unwrap_used, reason = "tests")]
-
 use std::{collections::BTreeSet, time::Duration};
 
 use quorate::{Client, Consumer, ProducerRecord, Record, ServeFrom, TopicConfig, TopicName};

@@ -1,7 +1,5 @@
 //! Tests `quorate log inspect` on logs that the log engine has written.
 
-#![expect(clippy::unwrap_used, reason = "tests")]
-
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
