@@ -5,7 +5,7 @@ use std::{
     fs,
     io::{self, IsTerminal},
     num::NonZero,
-    ops::{ControlFlow, RangeInclusive},
+    ops::ControlFlow,
     path::PathBuf,
     process::ExitCode,
     time::{Duration, Instant},
@@ -16,7 +16,7 @@ use quorate_chaos_tests::{
     chaos::{self, LastingFault, Outcome, Procedure, nemesis::NemesisKind},
     harness::children_cpu_time,
     history::ClientKind,
-    simulation::{Limits, Run, SECONDS, Simulator, scenario},
+    simulation::{Limits, Run, SECONDS, Seeds, Simulator, scenario},
 };
 use quorate_testing::simulation::{IS_SUPPORTED, add_to_trace, is_simulated};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -28,7 +28,8 @@ use super::{
 };
 use crate::Format;
 
-/// With this many seeds, a kind of fault that was selected but never injected makes the result inconclusive.
+/// With this many seeds, or with the covering ones, a kind of fault that was selected but never injected makes the
+/// result inconclusive.
 const CONCLUSIVE_SEEDS: u64 = 60;
 const OPEN_FILES_MAX: u64 = 4_096;
 /// The time between two progress lines, unless stderr is a terminal.
@@ -37,7 +38,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 #[derive(Debug, Args)]
 #[command(
     after_help = "The seed determines the cluster, the clients, the faults and the schedule of all threads, so a \
-     seed replays exactly with the same code. The exit code is 1 if a seed fails, and 3 if none of 60 or more seeds could inject a selected kind of fault. The results of failed seeds are kept.
+     seed replays exactly with the same code. The exit code is 1 if a seed fails, and 3 if none of 60 or more seeds, or of the covering seeds, could inject a selected kind of fault. The results of failed seeds are kept.
 
 Examples:
   quorate-chaos simulate --seeds 1-1000
@@ -47,9 +48,10 @@ pub(crate) struct Arguments {
     /// Run one seed, and print its verdict and its trace
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// The seeds to run: a range, or a number of seeds from 1
-    #[arg(long, value_name = "FIRST-LAST", default_value = "1-60", value_parser = seeds_parser, conflicts_with = "seed")]
-    seeds: RangeInclusive<u64>,
+    /// The seeds to run: a range, a list such as 9,12-14, a number of seeds from 1, or `covering` for a few that
+    /// together have every fault and feature
+    #[arg(long, value_name = "SEEDS", default_value = "1-60", conflicts_with = "seed")]
+    seeds: Seeds,
     /// The duration of the fault phase, in simulated seconds
     #[arg(long, value_name = "S", default_value_t = SECONDS, value_parser = clap::value_parser!(u64).range(1..=1_800))]
     seconds: u64,
@@ -107,12 +109,6 @@ pub(crate) struct Arguments {
     /// The parent directory for the results [default: quorate-chaos in the system's temporary directory]
     #[arg(long, value_name = "DIR")]
     results: Option<PathBuf>,
-}
-
-pub(super) fn seeds_parser(text: &str) -> Result<RangeInclusive<u64>, &'static str> {
-    let (first, last) = text.split_once('-').unwrap_or(("1", text));
-    let seeds = first.parse().ok().zip(last.parse().ok()).map(|(first, last)| first..=last);
-    seeds.filter(|seeds| !seeds.is_empty()).ok_or("expected a range such as 101-200, or a number of seeds such as 500")
 }
 
 /// Returns a simulator that runs this program.
@@ -202,19 +198,20 @@ impl Totals {
     }
 
     /// Returns what never happened, although there were enough seeds for it.
-    fn missing(&self) -> Vec<&str> {
-        let missing = self.activity.iter().filter(|(_, count)| **count == 0 && self.count >= CONCLUSIVE_SEEDS);
+    fn missing(&self, seeds: &Seeds) -> Vec<&str> {
+        let are_enough = seeds.count() >= CONCLUSIVE_SEEDS || *seeds == Seeds::covering();
+        let missing = self.activity.iter().filter(|(_, count)| **count == 0 && are_enough);
         missing.map(|(name, _)| name.as_str()).collect()
     }
 }
 
 fn run_all(simulator: &Simulator, arguments: &Arguments, output: Format) -> io::Result<ExitCode> {
-    let seeds = arguments.seed.map_or_else(|| arguments.seeds.clone(), |seed| seed..=seed);
-    let total = (seeds.end() - seeds.start()).saturating_add(1);
+    let seeds = arguments.seed.map_or_else(|| arguments.seeds.clone(), Seeds::one);
+    let total = seeds.count();
     let (mut totals, mut error, mut first_failure) = (Totals::default(), None, None);
     let (is_terminal, mut reported) = (io::stderr().is_terminal(), Instant::now());
     let work = |seed| Ok((simulator.run(seed)?, arguments.check_replay.then(|| simulator.run(seed)).transpose()?));
-    Simulator::for_each(seeds, arguments.jobs, work, |ran: io::Result<(Run, Option<Run>)>| {
+    Simulator::for_each(seeds.iter(), arguments.jobs, work, |ran: io::Result<(Run, Option<Run>)>| {
         let Ok((mut run, mut again)) = ran.map_err(|why| error = Some(why)) else { return ControlFlow::Break(()) };
         totals.count += 1;
         totals.add_activity(&run.verdict);
@@ -247,7 +244,7 @@ fn run_all(simulator: &Simulator, arguments: &Arguments, output: Format) -> io::
     let (seconds, cpu_seconds) =
         (totals.simulated.as_secs_f64(), children_cpu_time().unwrap_or_default().as_secs_f64());
     let smallest = first_failure.map(|failed| show_smallest(simulator, failed, output));
-    let outcome = match totals.missing().join(", ") {
+    let outcome = match totals.missing(&seeds).join(", ") {
         _ if totals.failed_count > 0 => Outcome::Violated,
         missing if missing.is_empty() => Outcome::Passed,
         missing => {
@@ -309,4 +306,18 @@ fn show_smallest(simulator: &Simulator, failed: Run, output: Format) -> Value {
     }
     shown["faults"] = faults.into();
     shown
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_seeds_of_ci_must_inject_every_fault_that_they_select() {
+        let mut totals = Totals::default();
+        totals.add_activity(&json!({ "faults": [["kill", 0], ["wipe", 0]] }));
+        totals.add_activity(&json!({ "faults": [["kill", 2]] }));
+        assert_eq!(totals.missing(&Seeds::covering()), ["wipe faults"]);
+        assert!(totals.missing(&Seeds::one(9)).is_empty());
+    }
 }

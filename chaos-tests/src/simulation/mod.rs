@@ -3,7 +3,9 @@
 
 mod affinity;
 mod scenario;
-mod seed;
+mod seeds;
+mod simulator;
 
 pub use scenario::{Limits, SECONDS, scenario};
-pub use seed::{Run, Simulator};
+pub use seeds::Seeds;
+pub use simulator::{Run, Simulator};

@@ -203,16 +203,17 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::simulation::Seeds;
 
     #[test]
     fn the_seeds_of_ci_cover_all_faults_clients_and_sizes() {
         let limits = Limits { seconds: SECONDS, ..Limits::default() };
-        let all: Vec<_> = (9..=44).map(|seed| scenario(seed, &limits)).collect();
+        let all: Vec<_> = Seeds::covering().iter().map(|seed| scenario(seed, &limits)).collect();
         let nemeses: BTreeSet<_> = all.iter().flat_map(|options| options.nemeses.clone()).collect();
         assert_eq!(nemeses, NemesisKind::ALL.into());
         let clients: BTreeSet<_> = all.iter().flat_map(|options| options.clients.clone()).collect();
         assert_eq!(clients, ClientKind::ALL.into());
-        let procedures: BTreeSet<_> = (9..=44).flat_map(Procedure::of_seed).collect();
+        let procedures: BTreeSet<_> = Seeds::covering().iter().flat_map(Procedure::of_seed).collect();
         assert!(procedures.iter().eq(<Procedure as clap::ValueEnum>::value_variants()));
         let features =
             |run: &RunOptions| [run.has_compaction, !run.transactions.is_empty(), run.has_key_streams, run.has_archive];

@@ -4,7 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
     num::NonZero,
-    ops::{ControlFlow, RangeInclusive},
+    ops::ControlFlow,
     path::{Path, PathBuf},
     process::Command,
     sync::{Mutex, PoisonError, mpsc},
@@ -130,14 +130,16 @@ impl Simulator {
     /// Calls `work` for each seed on `jobs` threads, by default one per CPU, and passes the results to `report` in
     /// the order of the seeds, until that breaks.
     pub fn for_each<T: Send>(
-        seeds: RangeInclusive<u64>,
+        seeds: impl Iterator<Item = u64> + Send,
         jobs: Option<NonZero<usize>>,
         work: impl Fn(u64) -> T + Sync,
         mut report: impl FnMut(T) -> ControlFlow<()>,
     ) {
         let cpu_count = thread::available_parallelism().map_or(1, NonZero::get);
-        let (mut due, mut early) = (*seeds.start(), BTreeMap::new());
-        let (seeds, (sender, results)) = (Mutex::new(seeds), mpsc::sync_channel(0));
+        let mut due = 0;
+        let mut early = BTreeMap::new();
+        let seeds = Mutex::new(seeds.enumerate());
+        let (sender, results) = mpsc::sync_channel(0);
         let next = || seeds.lock().unwrap_or_else(PoisonError::into_inner).next();
         thread::scope(|scope| {
             let cpus = cpus();
@@ -145,14 +147,14 @@ impl Simulator {
                 let (sender, work, cpu) = (sender.clone(), &work, cpus.iter().cycle().nth(job).copied());
                 scope.spawn(move || {
                     cpu.into_iter().for_each(pin);
-                    while next().is_some_and(|seed| sender.send((seed, work(seed))).is_ok()) {}
+                    while next().is_some_and(|(place, seed)| sender.send((place, work(seed))).is_ok()) {}
                 });
             }
             drop(sender);
-            let _ = results.into_iter().try_for_each(|(seed, result)| {
-                early.insert(seed, result);
+            let _ = results.into_iter().try_for_each(|(place, result)| {
+                early.insert(place, result);
                 while let Some(result) = early.remove(&due) {
-                    due = due.wrapping_add(1);
+                    due += 1;
                     report(result)?;
                 }
                 ControlFlow::Continue(())
