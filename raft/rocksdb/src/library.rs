@@ -22,6 +22,8 @@ const LINUX_FLAGS: &str = "-DOS_LINUX -DROCKSDB_SCHED_GETCPU_PRESENT -DROCKSDB_A
     -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT";
 /// On macOS, `fsync` leaves the data in the cache of the disk.
 const MACOS_FLAGS: &str = "-DOS_MACOSX -DHAVE_FULLFSYNC";
+/// For versions 2 and 1 of cgroups.
+const CGROUP_MEMORY_LIMITS: [&str; 2] = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
 
 /// Returns the path of the library. All builds in a target directory with the same compiler and flags share it.
 pub(crate) fn build(version: &str, is_macos: bool) -> Result<PathBuf, Error> {
@@ -44,8 +46,8 @@ pub(crate) fn build(version: &str, is_macos: bool) -> Result<PathBuf, Error> {
 
     let (mut inputs, out) = (DefaultHasher::new(), PathBuf::from(env::var("OUT_DIR")?));
     (compiler.path(), about.stdout, compiler.args(), &sources).hash(&mut inputs);
-    // TARGET_DIR/PROFILE/build/UNIT/out
-    let shared = out.ancestors().nth(4).filter(|_| out.ancestors().nth(2).is_some_and(|of| of.ends_with("build")));
+    // Below TARGET_DIR/PROFILE/build, the path is UNIT/out or PACKAGE/UNIT/out, depending on the version of cargo.
+    let shared = out.ancestors().take(4).find(|path| path.ends_with("build")).and_then(|path| path.ancestors().nth(2));
     let directory = shared.unwrap_or(&out).join(format!("rocksdb/{version}-O{level}-{:x}", inputs.finish()));
     let (library, work) = (directory.join("librocksdb.a"), directory.join("parts"));
     fs::create_dir_all(&directory)?;
@@ -93,8 +95,10 @@ fn parts_and_jobs(level: u32) -> (u64, usize) {
         let text = fs::read_to_string(path).ok()?;
         text.split_once(label)?.1.split_whitespace().next()?.parse::<usize>().ok()
     };
-    let available = number("/proc/meminfo", "MemAvailable:").map_or(6_000, |kib| kib >> 10);
-    let mib = number("/sys/fs/cgroup/memory.max", "").map_or(available, |limit| available.min(limit >> 20));
+    let available = number("/proc/meminfo", "MemAvailable:").map_or(8_000, |kib| kib >> 10);
+    let limit = CGROUP_MEMORY_LIMITS.iter().find_map(|path| number(path, ""));
+    // The other half is for rustc, which runs at the same time.
+    let mib = limit.map_or(available, |limit| available.min(limit >> 20)) / 2;
     match level == 0 && cores < 8 && mib >= cores * 3_000 {
         true => (cores.max(2) as u64, cores),
         false => (8, (mib / 1_500).clamp(1, cores)),
