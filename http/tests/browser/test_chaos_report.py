@@ -24,7 +24,7 @@ class ChaosReport(unittest.TestCase):
     def test_the_report_is_complete(self):
         results = self.enterContext(tempfile.TemporaryDirectory(prefix="quorate-chaos-"))
         options = ["--seed", "7", "--nemesis", "kill,reset", "--seconds", "8", "--results", results]
-        ran = subprocess.run([Path(Case.programs, "quorate-chaos"), "run", *options], capture_output=True, text=True, timeout=600, check=False)
+        ran = subprocess.run([Path(Case.programs, "quorate-chaos"), "run", *options], capture_output=True, text=True, timeout=600)
         self.assertEqual(ran.returncode, 0, ran.stdout + ran.stderr)
         [report] = Path(results).glob("*/report.html")
         with Browser() as browser:

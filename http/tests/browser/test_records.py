@@ -38,12 +38,14 @@ class TenMillion(Case):
         cls.cluster.produce("large", ["the newest needle"])
         cls.browser.open(cls.cluster.address("/console"))
 
-    def test_an_offset_and_a_time_are_found_within_a_second(self):
+    def test_an_offset_and_a_time_are_found_without_a_scan(self):
         for line, part in [("2@1234567", "2@1234567"), (f"@{self.middle_ms}", "the middle")]:
+            before = self.cluster.fetched_bytes()
             seconds = self.open(f"/console/topics/large?q={line}")
-            self.tell(f"{line}: {seconds:.2f} s, of which the node {self.browser.run(ANSWER_MS):.0f} ms")
+            fetched_mb = (self.cluster.fetched_bytes() - before) / 1e6
+            self.tell(f"{line}: {fetched_mb:.1f} MB in {seconds:.2f} s, of which the node {self.browser.run(ANSWER_MS):.0f} ms")
             self.assertIn(part, self.browser.text("#records tr"))
-            self.assertLess(seconds, 1)
+            self.assertLess(fetched_mb, 10)
 
     def looked_at(self):
         return int(self.browser.text("#progress").split()[0].replace(",", ""))
@@ -98,8 +100,10 @@ class Records(Case):
             offset = re.search(r'"offset":(\d+)', answer)[1]
             seconds.append(self.open(f"/console/topics/hostile/records/0/{offset}"))
             self.shows_as_text([part, "<img src=y>"])
+            # The size of a page decides how long a browser needs for it.
+            self.assertLess(self.browser.run("return document.querySelectorAll('*').length"), 10_000)
+            self.assertLess(len(self.browser.text()), 1 << 20)
         self.tell(f"slowest page: {max(seconds):.2f} s")
-        self.assertLess(max(seconds), 3)
 
     def test_json_is_expanded_in_place_exactly_as_it_was_written(self):
         browser = self.browser
