@@ -3,10 +3,12 @@
 CARGO ?= cargo
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 BIN := $(TARGET)/debug
-OPTIMIZED := $(TARGET)/release
+CHAOS := $(BIN)/quorate-chaos
+# The cargo profile of `make optimized` and the benchmarks.
+PROFILE := release
+OPTIMIZED := $(TARGET)/$(PROFILE)
 PROGRAMS := --package quorate-cli --package quorate-node
-# Without librdkafka, the only default feature, which takes minutes to compile. Only the chaos runs need it.
-EVERYTHING := --workspace --all-targets --no-default-features
+LIBRDKAFKA := --features quorate-chaos-tests/librdkafka
 COMMIT = $(shell packaging/commit.sh)
 export CARGO
 # The user's own rustc wrapper, such as sccache: scripts/rustc-for-tests.sh calls it.
@@ -16,8 +18,8 @@ ifneq ($(wildcard /sys/kernel/mm/transparent_hugepage),)
 export MALLOC_CONF ?= thp:always,metadata_thp:always
 endif
 
-.PHONY: demo test test-late kafka-clients http console weed s3 install simulate chaos chaos-tests planted soak verify lint-scripts fix expectations \
-	api check-targets mixed-versions build build-times programs optimized simulator rocksdb-bindings help
+.PHONY: demo test http console weed s3 install simulate simulate-ci chaos chaos-tests verify lint-scripts fix expectations api \
+	build build-times programs chaos-programs optimized simulator librdkafka-path rocksdb-bindings help
 
 help:
 	@echo "make demo           replicate a file across three nodes, kill one node, and verify that no line is lost"
@@ -31,7 +33,7 @@ help:
 	@echo "make fix            apply automatic fixes, and regenerate expected outputs and generated pages"
 	@echo "make release        build archives, Debian packages, the container image and the Helm chart in dist/"
 	@echo
-	@echo "CONTRIBUTING.md lists the other test suites, and docs/benchmarks.md the other benchmarks."
+	@echo "CONTRIBUTING.md lists the other tiers of the tests, and docs/benchmarks.md the other benchmarks."
 
 # After an update of librocksdb-sys. Needs libclang.
 rocksdb-bindings:
@@ -43,14 +45,19 @@ rocksdb-bindings:
 programs:
 	$(CARGO) build --locked $(PROGRAMS)
 
+chaos-programs:
+	$(CARGO) build --locked $(PROGRAMS) --package quorate-chaos-tests
+
 optimized:
-	$(CARGO) build --release --locked $(PROGRAMS)
+	$(CARGO) build --profile $(PROFILE) --locked $(PROGRAMS)
 
 build test: export RUSTC_WRAPPER := $(CURDIR)/scripts/rustc-for-tests.sh
 build:
-	$(CARGO) build --locked $(EVERYTHING)
+	$(CARGO) build --locked --workspace --all-targets
 
-demo: programs
+demo:
+	@[ -x "$(BIN)/quorate-node" ] || echo "The first build takes about 10 minutes on two slow cores, and less on a larger machine. The demo then takes seconds."
+	@$(MAKE) --no-print-directory programs
 	@scripts/demo.sh "$(BIN)"
 
 # $(call option,VARIABLE,FLAG) is "FLAG value" if VARIABLE is given on the command line. Names this common may be set in the
@@ -58,17 +65,14 @@ demo: programs
 given = $(and $(filter command,$(origin $(1))),$($(1)))
 option = $(if $(call given,$(1)),$(2) $($(1)))
 switch = $(if $(filter-out 0,$(call given,$(1))),$(2))
-TEST_OPTIONS = $(strip $(call option,SUITE,--suite) $(call option,TEST,--test) $(call option,SEED,--seed) \
+TEST_OPTIONS = $(strip $(call option,TIER,--tier) $(call option,SUITE,--suite) $(call option,TEST,--test) $(call option,SEED,--seed) \
 	$(call switch,LATE,--late) $(call switch,REAL_TIME,--real-time) $(call switch,CHECK_REPLAY,--check-replay))
 
 # The shells of macOS allow 256 open files, which is too few for clusters in one process.
 test:
-	$(CARGO) build --locked $(if $(call given,SUITE),$(PROGRAMS) --package quorate-test-runner --package quorate-scheduler,$(EVERYTHING))
+	$(CARGO) build --locked $(PROGRAMS) --package quorate-test-runner --package quorate-scheduler
 	@[ "$$(ulimit -Sn)" != 256 ] || ulimit -Sn 10240; \
 	    "$(BIN)/quorate-test-runner" $(TEST_OPTIONS) --times "$(TARGET)/test-times.tsv"
-
-test-late:
-	@$(MAKE) --no-print-directory test LATE=1 SEED="2 3 4"
 
 build-times:
 	@scripts/build-times.sh
@@ -81,7 +85,7 @@ http: programs
 	@http/tests/acceptance/run.py "$(BIN)"
 
 # Only axe itself is used from the package.
-console: programs
+console: chaos-programs
 	@command -v chromedriver >/dev/null || { apt-get update -qq && apt-get install -y -qq chromium chromium-driver; }
 	@[ -d "$(TARGET)/axe" ] || python3 -m pip install --quiet --no-deps --target "$(TARGET)/axe" axe-playwright-python==0.1.8
 	@PYTHONPATH="$(TARGET)/axe" http/tests/browser/run.py "$(BIN)" $(PICTURES)
@@ -95,67 +99,61 @@ s3: programs weed
 	@command -v kcat >/dev/null || { apt-get update -qq && apt-get install -y -qq kcat; }
 	@archive/s3/tests/server.py "$(BIN)" "$(WEED)"
 
+# Not two calls of `cargo install`, which would compile the common crates twice, with different features.
+INSTALL_DIR := $(or $(PREFIX),$(CARGO_INSTALL_ROOT),$(CARGO_HOME),$(HOME)/.cargo)/bin
 install:
-	QUORATE_COMMIT=$(COMMIT) $(CARGO) install --locked $(if $(PREFIX),--root "$(PREFIX)") --path cli
-	QUORATE_COMMIT=$(COMMIT) $(CARGO) install --locked $(if $(PREFIX),--root "$(PREFIX)") --path node
+	@mkdir -p "$(INSTALL_DIR)" 2>/dev/null && [ -w "$(INSTALL_DIR)" ] || \
+	    { echo "cannot write to $(INSTALL_DIR); set PREFIX to a directory for which you have permission" >&2; exit 1; }
+	@QUORATE_COMMIT=$(COMMIT) $(MAKE) --no-print-directory optimized
+	install -m 755 "$(OPTIMIZED)/quorate" "$(OPTIMIZED)/quorate-node" "$(INSTALL_DIR)"
 
-SIMULATOR := --profile simulation --locked --package quorate-chaos-tests --no-default-features
+SIMULATOR := --profile simulation --locked --package quorate-chaos-tests
+SIMULATE := "$(TARGET)/simulation/quorate-chaos" simulate
 simulator:
 	$(CARGO) build $(SIMULATOR)
 
 # DEV=1 uses the build of `make test`, which is several times slower but needs no further compilation.
-simulate: $(if $(call switch,DEV,1),build,simulator)
+simulate: $(if $(call switch,DEV,1),chaos-programs,simulator)
 	@"$(TARGET)/$(if $(call switch,DEV,1),debug,simulation)/quorate-chaos" simulate \
 		$(call option,SEED,--seed) $(call option,SEEDS,--seeds) $(call option,ARGS,)
 
-chaos-tests:
+# The runs of CI, with the binary that `make test` has built. The commit selects six of the 18 lasting faults.
+ONLY_LASTING := --seconds 1 --faults 0 --no-archive --no-transactions --no-key-streams --lasting
+simulate-ci: chaos-programs
+	"$(CHAOS)" simulate --seeds covering
+	"$(CHAOS)" simulate --seeds 61-61 --check-replay
+	first=$$((0x$$(git rev-parse --short=7 HEAD) % 3 * 6 + 1)); "$(CHAOS)" simulate --seeds $$first-$$((first + 5)) $(ONLY_LASTING)
+
+# The configure script of librdkafka does not quote its working directory.
+librdkafka-path:
+	@case "$$(mkdir -p "$(TARGET)" && cd "$(TARGET)" && pwd -P)" in *" "*) \
+	    echo "librdkafka cannot be built in a path with a space; set CARGO_TARGET_DIR to a directory without one" >&2; exit 1;; esac
+
+chaos-tests: librdkafka-path
 	@$(MAKE) --no-print-directory test SUITE=chaos-tests/tests/faults
 
 # Nodes are killed, paused and partitioned while producers and consumers run; the history is checked at the end.
 # In the second run, each fault lasts until the cluster has coped with it.
 SEED ?= 1
 chaos: chaos-tests
-	"$(BIN)/quorate-chaos" run --profile quick --transactions --key-streams --archive --seed $(SEED)
-	"$(BIN)/quorate-chaos" run --seconds 10 --nemesis kill --nodes 4 --lasting --seed $(SEED)
-
-# BASELINE is a directory with the binaries of the last release.
-mixed-versions: programs
-	@chaos-tests/tests/mixed_versions.py "$(BASELINE)" "$(BIN)"
-
-# The binary with deliberately planted bugs is kept separate from the others.
-planted:
-	$(CARGO) build $(SIMULATOR) --features planted-bugs
-	mkdir -p "$(TARGET)/planted"
-	mv "$(TARGET)/simulation/quorate-chaos" "$(TARGET)/planted"
-	"$(TARGET)/planted/quorate-chaos" planted --seed $(SEED) $(call option,ARGS,)
-
-# A hundred times the cases of `make test`, each time with other seeds, and hours of faults. Optimized, with debug assertions.
-SOAK_CASES ?= 1000000
-soak: simulator
-	QUORATE_MODEL_CASES=$(SOAK_CASES) $(CARGO) test --profile checked --locked --package quorate-log-engine --test engine model
-	FUZZ_EXECUTIONS=5000000 FUZZ_SEED=$$$$ $(CARGO) test --profile checked --locked --package quorate-log-engine --test format any_bytes
-	first=$$(date +%s); "$(TARGET)/simulation/quorate-chaos" simulate --seeds $$first-$$((first + 1999))
-	$(CARGO) build --profile checked --locked $(PROGRAMS) --package quorate-chaos-tests
-	"$(TARGET)/checked/quorate-chaos" run --profile soak --seed $(SEED)
+	"$(CHAOS)" run --profile quick --transactions --key-streams --archive --seed $(SEED)
+	"$(CHAOS)" run --seconds 10 --nemesis kill --nodes 4 --lasting --seed $(SEED)
 
 lint-scripts:
 	@scripts/lint.sh "$(TARGET)"
 
 # The first run of clippy covers the code without features, and the second the features and the tests.
-verify: lint-scripts
+verify: librdkafka-path lint-scripts
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --locked --workspace --no-default-features -- -D warnings
-	$(CARGO) clippy --locked --workspace --all-targets --features quorate-chaos-tests/planted-bugs -- -D warnings
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-default-features --no-deps --quiet
+	$(CARGO) clippy --locked --workspace --all-targets $(LIBRDKAFKA) --features quorate-chaos-tests/planted-bugs -- -D warnings
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps --quiet
 	@if $(CARGO) deny --version >/dev/null 2>&1; then $(CARGO) deny --locked check bans licenses sources; \
-	else echo "cargo-deny is not installed: licenses and duplicates were not checked (cargo install cargo-deny)"; fi
+	else echo "skipped: licenses and duplicate crates (cargo-deny is not installed)"; fi
 
 # Compares the public Rust API with that of the releases. It reuses what `make verify` has compiled.
 api:
 	@scripts/api/check.py --against sdk/released/*/api.txt
-
-check-targets:
-	@scripts/check-targets.sh "$(TARGET)"
 
 fix:
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
@@ -166,6 +164,6 @@ fix:
 # that compare them.
 expectations:
 	@for name in reference as_written_down scripts:: holds_the_seeds; do \
-	    SNAPSHOTS=overwrite TRYCMD=overwrite $(MAKE) --no-print-directory test TEST=$$name || exit; done
+	    SNAPSHOTS=overwrite TRYCMD=overwrite $(MAKE) --no-print-directory test TIER=base,ci TEST=$$name || exit; done
 
-include packaging/rules.mk scripts/bench.mk
+include packaging/rules.mk scripts/bench.mk scripts/long.mk

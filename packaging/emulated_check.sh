@@ -9,9 +9,6 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 dist=$1 target=$2 arch=aarch64 version=$(packaging/version.sh) port=${BASE_PORT:-17501}
 . packaging/toolchain.sh
-# A node rejects this variable.
-releases=${QUORATE_RELEASES:-}
-unset QUORATE_RELEASES
 work=$(mktemp -d)
 native=$work/x86_64/bin emulated=$work/aarch64/bin
 stop_demo() { "$native/quorate" local stop --dir "$work/demo/cluster" >/dev/null 2>&1 || true; }
@@ -70,7 +67,7 @@ check_mixed() {
 }
 
 check_released() {
-    QUORATE_RELEASES=$releases chaos-tests/released/check.sh "$emulated"
+    chaos-tests/released/check.sh "$emulated"
 }
 
 check_engine() {

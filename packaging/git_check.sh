@@ -32,7 +32,10 @@ library=$(find "$target/rocksdb" -path '*-O0-*/librocksdb.a' | head -n 1)
 export ROCKSDB_LIB_DIR="${library%/*}" ROCKSDB_STATIC=1
 # Dependencies are kept between runs. The project's crates must be built again: cargo assumes that a git checkout never changes, and
 # would reuse those of an earlier commit.
-rm -rf "$kept"/build/debug/.fingerprint/quorate* "$kept"/build/debug/.fingerprint/tracing-attributes* "$kept"/build/debug/.fingerprint/bindgen*
+for crate in quorate tracing-attributes bindgen; do
+    # Cargo keeps fingerprints in either directory, depending on its version.
+    rm -rf "$kept/build/debug/.fingerprint/$crate"* "$kept/build/debug/build/$crate"*
+done
 export CARGO_BUILD_BUILD_DIR="$kept/build" CARGO_TARGET_DIR="$work/target" CARGO_INCREMENTAL=0
 # The dev profile optimizes some crates, which this check does not need.
 sed -n 's/^\([a-z0-9_-]*\) = { opt-level.*/profile.dev.package.\1.opt-level = 0/p' Cargo.toml >"$work/unoptimized.toml"

@@ -28,6 +28,8 @@ done
 QUORATE_COMMIT=$(packaging/commit.sh)
 # In these forms, the paths may contain spaces.
 export CARGO_ENCODED_RUSTFLAGS="$flags" CC_SHELL_ESCAPED_FLAGS=1 CFLAGS QUORATE_COMMIT CARGO_INCREMENTAL=0
+# For the archive of debug symbols. Other optimized builds omit line numbers, which take long to compile.
+export CARGO_PROFILE_RELEASE_DEBUG=line-tables-only
 # mimalloc notes when it was compiled, and is not compiled anew for each commit.
 SOURCE_DATE_EPOCH=0 $cargo build --target-dir "$target" --target "$triple" --release --locked --package quorate-cli --package quorate-node
 

@@ -15,7 +15,7 @@ export XDG_CONFIG_HOME=$work/config QUORATE_SERVER=127.0.0.1:$port
 trap '"$bin/quorate" local stop --dir "$work/cluster" >/dev/null 2>&1 || true; rm -rf "$work"' EXIT
 
 # Cargo assumes that a version of a package never changes, and would verify against the packages of an earlier commit.
-rm -rf "$build"/debug/.fingerprint/quorate*
+rm -rf "$build"/debug/{.fingerprint,build}/quorate*
 unpacked=${CARGO_HOME:-$HOME/.cargo}/registry/src
 for crate in "${crates[@]}"; do rm -rf "$unpacked"/-*/"$crate-$version"; done
 $cargo package --quiet --locked --allow-dirty "${crates[@]/#/--package=}"

@@ -27,7 +27,7 @@ bench-jobs: optimized
 	@scripts/bench-jobs.sh "$(OPTIMIZED)"
 
 bench-archive: optimized weed
-	$(CARGO) build --release --locked $(PROGRAMS) --example age-archive
+	$(CARGO) build --profile $(PROFILE) --locked $(PROGRAMS) --example age-archive
 	@scripts/bench-archive.py "$(OPTIMIZED)" "$(WEED)"
 
 bench-http: optimized

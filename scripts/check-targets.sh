@@ -24,7 +24,7 @@ cargo_check() {
     arch=aarch64
     . packaging/toolchain.sh
     # With ROCKSDB_LIB_DIR, no C++ is compiled: `make release` does that.
-    ROCKSDB_LIB_DIR=/nonexistent cargo_check "$triple" --workspace --all-targets
+    ROCKSDB_LIB_DIR=/nonexistent cargo_check "$triple" --workspace --all-targets --features quorate-chaos-tests/librdkafka
 )
 
 packages=(rust=1.96 rust-std-aarch64-apple-darwin rust-std-x86_64-pc-windows-msvc zig actionlint)
@@ -52,5 +52,5 @@ SCRIPT
     done
     TARGET_CC=$work/$target-cc TARGET_CXX=$work/$target-c++ TARGET_AR="zig $archiver" SDKROOT=/ cargo_check "$target" "$@"
 }
-check aarch64-apple-darwin aarch64-macos ar --workspace --all-targets
+check aarch64-apple-darwin aarch64-macos ar --workspace --all-targets --features quorate-chaos-tests/librdkafka
 check x86_64-pc-windows-msvc x86_64-windows-gnu lib --package quorate

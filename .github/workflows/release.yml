@@ -8,18 +8,32 @@ permissions:
   contents: read
 
 jobs:
-  build:
+  version:
     runs-on: ubuntu-24.04
-    # Debian 12: binaries built there also run on older systems.
-    container: rust:1.95-bookworm
-    timeout-minutes: 120
+    timeout-minutes: 5
     steps:
-      - uses: actions/checkout@v4
-      - run: git config --global safe.directory "$PWD"
+      - uses: actions/checkout@v5
       - run: test "$GITHUB_REF_NAME" = "v$(packaging/version.sh)"
-      - run: rustup target add aarch64-unknown-linux-gnu && make cross-tools
-      - run: make release
-      - uses: actions/upload-artifact@v4
+
+  test:
+    needs: version
+    uses: ./.github/workflows/test.yml
+
+  long:
+    needs: version
+    uses: ./.github/workflows/long.yml
+
+  # The files that the long tier has built and installed get the name of the release once all tiers have passed.
+  publish:
+    needs: [test, long]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/download-artifact@v7
+        with:
+          name: candidate
+          path: dist/
+      - uses: actions/upload-artifact@v6
         with:
           name: quorate-${{ github.ref_name }}
           path: dist/

@@ -13,7 +13,7 @@ read -ra cargo <<<"${CARGO:-cargo}"
 read -ra compiler <<<"${CXX:-c++}"
 require git tar make strip zstd "${cargo[0]}" "${compiler[0]}"
 git -C "$here" cat-file -e "$commit^{commit}" 2>/dev/null ||
-    fail "this checkout lacks the commit; use a full clone (git fetch --unshallow), or set QUORATE_RELEASES to a cache that has it"
+    fail "this checkout lacks the commit; use a full clone (git fetch --unshallow), or set RELEASES_DIR to a cache that has it"
 
 mkdir -p "$2/source"
 out=$(cd "$2" && pwd)

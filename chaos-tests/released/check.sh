@@ -9,17 +9,16 @@ usage() {
     cat <<'TEXT'
 usage: check.sh BIN_DIR [COMMIT...]   check these releases [all], and build those that are not cached
        check.sh --cached BIN_DIR      check only the cached releases
-       check.sh --missing             print the releases that are not cached
        check.sh --programs [COMMIT]   print a directory with the programs of a release [the last]
 
-BIN_DIR contains quorate and quorate-node. QUORATE_RELEASES may name an additional, read-only cache.
+BIN_DIR contains quorate and quorate-node. RELEASES_DIR may name an additional, read-only cache.
 TEXT
 }
 
 # Prints the release's directory in the first cache where it contains this file.
 find_cached() {
     local directory
-    for directory in "${QUORATE_RELEASES:-$cache}/$release" "$cache/$release"; do
+    for directory in "${RELEASES_DIR:-$cache}/$release" "$cache/$release"; do
         if [ -f "$directory/$1" ]; then
             echo "$directory"
             return
@@ -68,9 +67,6 @@ check() {
 read -ra releases < <(all_releases | xargs)
 case $#:${1:-} in
 1:--help | 1:-h) usage ;;
-1:--missing)
-    for release in "${releases[@]}"; do cached_data >/dev/null || echo "$release"; done
-    ;;
 [12]:--programs)
     select_release "${2:-$(all_releases | tail -n 1)}"
     provide_programs
@@ -79,7 +75,7 @@ case $#:${1:-} in
 2:--cached)
     shift
     for release in "${releases[@]}"; do
-        if cached_data >/dev/null; then set -- "$@" "$release"; else echo "released: $release: skipped, because it is not cached"; fi
+        if cached_data >/dev/null; then set -- "$@" "$release"; else echo "skipped: release $release (not cached, run make released)"; fi
     done
     check "$@"
     ;;

@@ -256,7 +256,7 @@ fn the_tests_reuse_the_build_of_the_demo() {
     };
     let demo = crates("--edges no-dev --package quorate-cli --package quorate-node");
     assert!(demo.len() > 100, "{demo:?}");
-    for tests in ["--workspace --no-default-features", "--workspace"] {
+    for tests in ["--workspace", "--workspace --features quorate-chaos-tests/librdkafka"] {
         let tests = crates(tests);
         let rebuilt: Vec<_> = demo.difference(&tests).collect();
         assert!(rebuilt.is_empty(), "the tests add features to these; add them to the demo, too: {rebuilt:#?}");

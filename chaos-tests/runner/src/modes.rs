@@ -20,9 +20,9 @@ use Mode::{Alone, Compute, Punctual, Real, Virtual};
 /// Prefixes of "SUITE TEST". The first match counts, and a test without a match is `Real`.
 const RULES: &[(&str, Mode)] = &[
     ("chaos-tests/src checker::", Compute),
-    // The clients of a chaos run send at a fixed rate, which takes most of two cores.
+    // A chaos run takes most of two cores, and checks fewer records with less.
     ("chaos-tests/tests/faults ", Alone),
-    ("chaos-tests/tests/process chaos::the_command_line", Alone),
+    ("chaos-tests/tests/smoke ", Alone),
     ("log-engine/record/", Compute),
     ("log-engine/tests/engine model::", Compute),
     ("metadata/src ", Compute),
@@ -37,13 +37,18 @@ const RULES: &[(&str, Mode)] = &[
     // Under the scheduler, ports are private to a process.
     ("sdk/testing/tests/ports ", Real),
     // It polls for the steps of a move, and a late poll misses the short ones.
-    ("sdk/testing/tests/moves ", Punctual),
+    ("sdk/testing/tests/cluster moves::", Punctual),
     // The trim must reach the leader before that notices its isolation.
     ("node/tests/access audit::a_trim_and_a_compaction_are_audited", Punctual),
     // Only passes that end together share one replacement of the journal.
     ("chaos-tests/tests/simulated erasure::a_deleted_value_leaves_all", Punctual),
     // A late wake-up can make a second node look paused, and the others then rightly replace its leaders.
     ("chaos-tests/tests/simulated paused_node::a_pause_of_one_node", Punctual),
+    // These compare the clock with injected delays.
+    ("chaos-tests/src proxy::tests::delay_adds", Punctual),
+    ("log-engine/faults/tests/disk errors::a_slow_disk", Punctual),
+    ("log-engine/tests/engine journal::failures::what_is_written_during", Punctual),
+    ("log-engine/tests/engine repair::concurrent::", Punctual),
     // Whole nodes and their clients.
     ("chaos-tests/tests/simulated ", Virtual),
     ("http/tests/api ", Virtual),
@@ -61,15 +66,10 @@ const RULES: &[(&str, Mode)] = &[
     ("sdk/tests/", Punctual),
 ];
 
-/// The suite that only runs by name, and so is missing from a run of all tests.
-const OPTIONAL: &str = "chaos-tests/tests/faults ";
-
 pub(crate) fn of(test: &str) -> Mode {
     RULES.iter().find(|(prefix, _)| test.starts_with(prefix)).map_or(Real, |(_, mode)| *mode)
 }
 
-/// Returns a rule that matches no test, as after a test was renamed.
-pub(crate) fn unused_rule(tests: &[String]) -> Option<&'static str> {
-    let mut prefixes = RULES.iter().map(|(prefix, _)| *prefix).filter(|prefix| !prefix.starts_with(OPTIONAL));
-    prefixes.find(|prefix| !tests.iter().any(|test| test.starts_with(prefix)))
+pub(crate) fn prefixes() -> impl Iterator<Item = &'static str> {
+    RULES.iter().map(|(prefix, _)| *prefix)
 }

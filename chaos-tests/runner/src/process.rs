@@ -22,6 +22,8 @@ const OUTPUT_BYTES_MAX: u64 = 256 * 1024;
 /// The start of the scheduler's line at exit, which ends with the trace.
 const SUMMARY: &str = "scheduler: ";
 const LIBRARY: &str = "libquorate_scheduler.so";
+/// The prefixes of the `QUORATE_` variables that are meant for tests.
+const TEST_SETTINGS: [&str; 5] = ["BENCH_", "COMMIT", "LOG_FILTER", "MODEL_", "PIPE_KILLS"];
 
 /// One run of one test.
 pub(crate) struct Job<'a> {
@@ -58,11 +60,10 @@ pub(crate) fn find_scheduler() -> Result<PathBuf, String> {
         return Err("it needs 64-bit Linux with glibc".to_owned());
     }
     let runner = env::current_exe().map_err(|error| error.to_string())?;
-    // `cargo test` leaves the library in `deps/`. Only `cargo build` also puts it beside the programs.
-    let places = [runner.with_file_name("deps").join(LIBRARY), runner.with_file_name(LIBRARY)];
-    let Some(library) = places.into_iter().find(|path| path.is_file()) else {
+    let library = runner.with_file_name(LIBRARY);
+    if !library.is_file() {
         return Err(format!("{LIBRARY} is not in the same directory as {}", runner.display()));
-    };
+    }
     let mut probe = Command::new(&runner);
     preload(probe.arg("--version"), &library, 0);
     let said = probe.output().map_err(|error| error.to_string())?.stderr;
@@ -119,11 +120,19 @@ impl Job<'_> {
         // A file, because a process that the test leaves behind would keep a pipe open.
         let mut log = tempfile::tempfile()?;
         let mut command = Command::new(&self.suite.program);
-        match self.suite.whole_program_arguments {
-            Some(arguments) => command.args(arguments.split_whitespace()),
+        match &self.suite.whole_program_arguments {
+            Some(arguments) => command.args(arguments),
             None => command.args(["--exact", &self.name, "--nocapture", "--quiet"]),
         };
         command.current_dir(&self.suite.directory).env("PROPTEST_RNG_SEED", self.seed.to_string());
+        // With cargo's `build.build-dir`, the programs are not in a directory above the test.
+        command.env("TEST_PROGRAMS_DIR", env::current_exe()?.with_file_name(""));
+        // The user's own cluster, login and contexts must not reach a test.
+        let home = tempfile::tempdir()?;
+        command.env("XDG_CONFIG_HOME", home.path()).env("XDG_STATE_HOME", home.path());
+        for (name, _) in env::vars_os().filter(|(name, _)| is_product_setting(&name.to_string_lossy())) {
+            command.env_remove(name);
+        }
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log.try_clone()?);
         // With one seed, all tests would choose the same names for their temporary files.
         let temporary = tempfile::tempdir()?;
@@ -154,6 +163,10 @@ impl Job<'_> {
         };
         Ok(Outcome { failure, output, elapsed, cpu_time })
     }
+}
+
+fn is_product_setting(variable: &str) -> bool {
+    variable.strip_prefix("QUORATE_").is_some_and(|name| !TEST_SETTINGS.iter().any(|prefix| name.starts_with(prefix)))
 }
 
 /// Kills the nodes of a test that hangs. A process group would do, but then Ctrl-C would not reach them.

@@ -3,11 +3,12 @@
 #![cfg(all(target_os = "linux", target_env = "gnu", target_pointer_width = "64"))]
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod support;
+
 use std::{
     collections::{BTreeSet, HashSet},
     env,
     io::Read,
-    path::{Path, PathBuf},
     process::Command,
     sync::{Mutex, mpsc},
     thread,
@@ -22,23 +23,6 @@ use tokio::{
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
-/// Returns the newest build of the scheduler. `cargo build` puts it beside the programs. `cargo test` leaves it in
-/// `deps/` or in `build/PACKAGE/HASH/out/`, depending on Cargo's version.
-fn library() -> PathBuf {
-    const NAME: &str = "libquorate_scheduler.so";
-    let test = env::current_exe().unwrap();
-    let runner = Path::new(env!("CARGO_BIN_EXE_quorate-test-runner"));
-    let mut paths = vec![runner.with_file_name(NAME), test.with_file_name(NAME)];
-    if let Some(build) = test.ancestors().nth(4).filter(|directory| directory.ends_with("build"))
-        && let Ok(units) = build.join("quorate-scheduler").read_dir()
-    {
-        paths.extend(units.map(|unit| unit.unwrap().path().join("out").join(NAME)));
-    }
-    paths.retain(|path| path.is_file());
-    let newest = paths.into_iter().max_by_key(|path| path.metadata().unwrap().modified().unwrap());
-    newest.unwrap_or_else(|| panic!("{NAME} is missing: run `make build`"))
-}
-
 /// Runs a workload under the scheduler, and returns the exit code and stderr. Call it first in a test: the child exits in it.
 fn scheduled(seed: u64, late: bool, workload: fn()) -> (Option<i32>, String) {
     if env::var_os("IS_CHILD").is_some() {
@@ -46,7 +30,7 @@ fn scheduled(seed: u64, late: bool, workload: fn()) -> (Option<i32>, String) {
         workload();
         std::process::exit(0);
     }
-    let library = library();
+    let library = support::library();
     let mut child = Command::new(env::current_exe().unwrap());
     child.args(["--exact", thread::current().name().unwrap(), "--nocapture"]).env("IS_CHILD", "1");
     child.env("LD_PRELOAD", library.file_name().unwrap()).env("LD_LIBRARY_PATH", library.parent().unwrap());

@@ -24,6 +24,7 @@ type Change = (&'static str, &'static str, &'static str);
 
 const CHANGES: &[Change] = &[
     ("make ", ": make ", "builds, tests or measures everything, this test included"),
+    (" -F librdkafka", "", "only the flags of these commands are checked"),
     ("cargo run -p quorate-chaos-tests -- list", "quorate-chaos list", "it is built already"),
     ("cargo run -p quorate-chaos-tests --", "spelled quorate-chaos", "takes minutes: the flags are checked"),
     ("cargo run -p quorate-cookbook --example ", "example ", "its own tests run it: here it has to exist"),

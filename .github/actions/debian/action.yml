@@ -1,0 +1,19 @@
+name: debian
+description: Installs the tools that .ci/run and the long tier expect into the Debian image of Rust
+
+runs:
+  using: composite
+  steps:
+    - shell: bash
+      run: |
+        git config --global safe.directory '*'
+        rustup component add clippy rustfmt
+        rustup target add aarch64-unknown-linux-gnu
+        apt-get update -qq
+        apt-get install -y -qq iproute2 jq kcat python3-pip python3-venv zstd
+    - uses: actions/setup-node@v5
+      with:
+        node-version: 22
+    - uses: mamba-org/setup-micromamba@v2
+      with:
+        init-shell: none

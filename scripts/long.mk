@@ -1,0 +1,68 @@
+# The long tier of the tests, which CONTRIBUTING.md describes. Included by the Makefile.
+
+# Each part runs alone, too. The workflow in .github/workflows/long.yml gets them from `make long-parts`.
+LONG_PARTS := seeds planted test-late test-real-time chaos-full-rate optimized-demo released mixed-versions kafka-clients \
+	check-targets from-git sdk-packages packaging artifacts
+
+.PHONY: long long-parts $(LONG_PARTS) soak
+
+# One at a time, because they share ports and build directories.
+long:
+	@failed=; for part in $(LONG_PARTS); do echo "== make $$part"; $(MAKE) --no-print-directory $$part || failed="$$failed $$part"; done; \
+	    [ -z "$$failed" ] || { echo "failed parts:$$failed" >&2; exit 1; }; echo "all parts passed"
+
+long-parts:
+	@echo $(LONG_PARTS)
+
+# The default seeds, a replay, each lasting fault, and 300 seeds that have not run before.
+seeds: simulator
+	$(SIMULATE)
+	$(SIMULATE) --seeds 61-70 --check-replay
+	$(SIMULATE) --seeds 1-18 $(ONLY_LASTING)
+	first=$$(date +%s); echo "seeds from $$first"; $(SIMULATE) --seeds $$first-$$((first + 299))
+
+# The binary with deliberately planted bugs is kept separate from the others.
+planted:
+	$(CARGO) build $(SIMULATOR) --features planted-bugs
+	mkdir -p "$(TARGET)/planted"
+	mv "$(TARGET)/simulation/quorate-chaos" "$(TARGET)/planted"
+	"$(TARGET)/planted/quorate-chaos" planted --seed $(SEED) $(call option,ARGS,)
+
+test-late:
+	@$(MAKE) --no-print-directory test TIER=base,ci LATE=1 SEED="2 3 4"
+
+# As on macOS, which has no virtual time.
+test-real-time:
+	@$(MAKE) --no-print-directory test REAL_TIME=1
+
+CHECKED := --profile checked --locked $(PROGRAMS) --package quorate-chaos-tests $(LIBRDKAFKA)
+chaos-full-rate: librdkafka-path
+	$(CARGO) build $(CHECKED)
+	@$(MAKE) --no-print-directory chaos CHAOS="$(TARGET)/checked/quorate-chaos"
+
+optimized-demo: optimized
+	@work=$$(mktemp -d); BASE_PORT=17101 scripts/demo.sh "$(OPTIMIZED)" "$$work"; status=$$?; \
+	    "$(OPTIMIZED)/quorate" local stop --dir "$$work/cluster"; rm -rf "$$work"; exit $$status
+
+# Builds the releases that are not in the cache.
+released: programs
+	@chaos-tests/released/check.sh "$(BIN)"
+
+# BASELINE is a directory with the binaries of an older build. The default is the last release.
+mixed-versions: programs
+	@old="$(or $(BASELINE),$$(chaos-tests/released/check.sh --programs))" && chaos-tests/tests/mixed_versions.py "$$old" "$(BIN)"
+
+check-targets: cross-tools
+	@scripts/check-targets.sh "$(TARGET)"
+
+artifacts:
+	@$(MAKE) --no-print-directory -j1 cross-tools release installed emulated
+
+# Not a part of the tier, because it takes hours: a million model cases, each time with other seeds, and a long chaos run.
+SOAK_CASES ?= 1000000
+soak: librdkafka-path simulator
+	QUORATE_MODEL_CASES=$(SOAK_CASES) $(CARGO) test --profile checked --locked --package quorate-log-engine --test engine model
+	FUZZ_EXECUTIONS=5000000 FUZZ_SEED=$$$$ $(CARGO) test --profile checked --locked --package quorate-log-engine --test format any_bytes
+	first=$$(date +%s); $(SIMULATE) --seeds $$first-$$((first + 1999))
+	$(CARGO) build $(CHECKED)
+	"$(TARGET)/checked/quorate-chaos" run --profile soak --seed $(SEED)
