@@ -1,6 +1,6 @@
 //! Encodes and decodes batches. The tests that count allocations replace the allocator, and so are a separate program.
 
-#![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
+#![expect(clippy::unwrap_used, reason = "tests")]
 
 mod clients;
 mod golden;
