@@ -84,7 +84,7 @@ fn run(args: &Args) -> Result<bool> {
         Ok(library) => Some(library),
         Err(why) if needs_scheduler => return Err(format!("the scheduler is unavailable: {why}").into()),
         Err(why) => {
-            println!("all tests run in real time, because the scheduler is unavailable: {why}");
+            println!("skipped: virtual time (all tests run in real time, because the scheduler is unavailable: {why})");
             None
         }
     };

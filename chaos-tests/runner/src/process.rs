@@ -138,7 +138,7 @@ impl Job<'_> {
         let temporary = tempfile::tempdir()?;
         if let Some(Schedule { library, late, .. }) = self.schedule {
             preload(command.env("TMPDIR", temporary.path()), library, self.seed);
-            command.envs(late.then_some(("SCHEDULER_LATE", "1")));
+            command.env("TEST_IN_VIRTUAL_TIME", "1").envs(late.then_some(("SCHEDULER_LATE", "1")));
         }
 
         let (mut child, started) = (command.spawn()?, Instant::now());

@@ -15,6 +15,7 @@ const TESTS: &str = r#"
 #[test] fn case_exits_early() { std::process::exit(0) }
 #[test] #[ignore = "needs luck"] fn case_is_ignored() {}
 #[test] fn has_no_token() { assert!(std::env::var("QUORATE_TOKEN").is_err()) }
+#[test] fn knows_its_clock() { std::env::var("TEST_IN_VIRTUAL_TIME").unwrap(); }
 #[test] fn differs_between_runs() { if std::fs::create_dir("seen").is_ok() { std::thread::yield_now() } }
 "#;
 
@@ -61,6 +62,7 @@ fn failures_are_counted_and_print_the_command_that_repeats_them() {
         let library = support::library();
         fs::copy(&library, workspace.join(library.file_name().unwrap())).unwrap();
         check("--test case_", 1, &["1 passed, 2 failed, 1 skipped", "3 in virtual time"]);
+        check("--test knows_its_clock", 0, &["1 passed"]);
         let replay = "make test SUITE=node/tests/sample TEST=case_panics SEED=8 LATE=1\n";
         check("--test case_panics --seed 7 8 --late", 1, &["0 passed, 2 failed", replay]);
         check("--test differs --check-replay", 1, &["a second run had the trace"]);

@@ -80,9 +80,9 @@ class Cluster:
                 followers.append(follower)
             yield followers
 
-    def probe_ms(self):
+    def probe_ms(self, node=1):
         began = time.monotonic()
-        self.ok("GET", "/livez")
+        self.ok("GET", "/livez", node=node)
         return (time.monotonic() - began) * 1000
 
 

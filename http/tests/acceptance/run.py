@@ -149,8 +149,10 @@ def growth_mib(cluster, action):
 def idle_followers(cluster):
     path = cluster.create("orders")
     with cluster.followers(path, 2000) as followers:
-        # No follower ends, so a probe that waited for one would time out.
-        slowest = max(cluster.probe_ms() for _ in range(200))
+        # Node 2 has no followers. In turn, so that load on the machine affects both.
+        loaded, control = map(sorted, zip(*[(cluster.probe_ms(), cluster.probe_ms(node=2)) for _ in range(200)]))
+        assert loaded[100] < 20 * control[100], f"the median probe took {loaded[100]} ms, and {control[100]} ms without followers"
+        slowest = loaded[-1]
         cluster.ok("POST", path, "awake")
         for follower in followers:
             receive_until(follower, b"awake")

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use quorate::{Client, Error, ErrorCode, OffsetQuery, TopicConfig};
 
 use crate::cluster::{FakeCluster, orders};
+use crate::timing::assert_below;
 
 fn config(partitions: u32) -> TopicConfig {
     TopicConfig { partitions, ..TopicConfig::default() }
@@ -31,7 +32,7 @@ async fn an_unreachable_cluster_is_reported_in_time_with_the_addresses() {
     let error = connected.map(|_| ()).unwrap_err();
     assert!(matches!(&error, Error::Unreachable { servers, .. } if servers == "127.0.0.1:1"), "{error}");
     assert!(error.is_retryable() && error.has_no_side_effects());
-    assert!(begun.elapsed() < Duration::from_secs(2));
+    assert_below(begun.elapsed(), Duration::from_secs(2));
     assert!(matches!(Client::connect("nowhere").await, Err(Error::InvalidArgument(_))));
 }
 
@@ -52,7 +53,7 @@ async fn a_topic_without_leaders_in_time_is_returned_all_the_same() {
     let begun = Instant::now();
     let topic = client.create_topic(&orders(), config(1)).await.unwrap();
     assert!(topic.partitions.iter().all(|partition| partition.leader.is_none()));
-    assert!(begun.elapsed() < Duration::from_secs(2));
+    assert_below(begun.elapsed(), Duration::from_secs(2));
 }
 
 #[tokio::test]
@@ -129,7 +130,7 @@ async fn a_partition_without_a_leader_times_out_with_a_reason() {
     let begun = Instant::now();
     let error = client.offset(&orders(), 0, OffsetQuery::Last).await.unwrap_err();
     assert!(matches!(&error, Error::TimedOut { code: Some(ErrorCode::NotLeader), .. }), "{error}");
-    assert!(begun.elapsed() < Duration::from_secs(2), "took {:?}", begun.elapsed());
+    assert_below(begun.elapsed(), Duration::from_secs(2));
 }
 
 #[tokio::test]
@@ -141,7 +142,7 @@ async fn missing_topics_and_partitions_are_refused_without_retries() {
     assert_eq!(error.code(), Some(ErrorCode::UnknownTopic));
     let error = client.offset(&orders(), 1, OffsetQuery::First).await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::UnknownPartition));
-    assert!(begun.elapsed() < Duration::from_secs(1));
+    assert_below(begun.elapsed(), Duration::from_secs(1));
     let error = client.create_topic(&orders(), config(0)).await.unwrap_err();
     assert!(matches!(error, Error::InvalidArgument(_)));
 }

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use quorate::{Consumer, Error, ErrorCode, NodeId, Position, Producer, Record, split_batches};
 
 use crate::cluster::{FakeCluster, orders};
+use crate::timing::assert_below;
 
 pub(crate) const SOON: Duration = Duration::from_secs(5);
 
@@ -75,7 +76,7 @@ async fn a_poll_without_records_is_empty_in_time_and_later_ones_get_what_came() 
     let mut consumer = client.consumer(&orders()).from(Position::Last).build().await.unwrap();
     let begun = Instant::now();
     assert!(consumer.poll(Duration::from_millis(100)).await.unwrap().is_empty());
-    assert!(begun.elapsed() < Duration::from_secs(1));
+    assert_below(begun.elapsed(), Duration::from_secs(1));
     fill(&producer, 5..6, 1).await;
     assert_eq!(read(&mut consumer, 1).await, [5]);
 }

@@ -23,6 +23,7 @@ mod reading;
 mod recovered;
 mod releasing;
 mod tables;
+mod timing;
 mod topology;
 mod transactions;
 mod trimming;

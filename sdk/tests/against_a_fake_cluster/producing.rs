@@ -8,6 +8,7 @@ use std::{
 use quorate::{Compression, ErrorCode, ProduceError, Producer, ProducerRecord, Record, RecordMetadata, TopicConfig};
 
 use crate::cluster::{FakeCluster, orders};
+use crate::timing::assert_below;
 
 fn record(value: impl ToString) -> ProducerRecord {
     Record::new(value.to_string(), 0).into()
@@ -173,7 +174,8 @@ async fn a_disk_that_stays_full_fails_the_record_at_its_deadline_and_says_why() 
     let error = send_and_wait(&producer, "a").await.unwrap_err();
     assert!(matches!(&error, ProduceError::TimedOut { code: Some(ErrorCode::DiskFull), .. }), "{error}");
     assert!(error.is_retryable() && error.has_no_side_effects(), "{error}");
-    assert!(begun.elapsed() >= Duration::from_millis(600) && begun.elapsed() < Duration::from_secs(2));
+    assert!(begun.elapsed() >= Duration::from_millis(600));
+    assert_below(begun.elapsed(), Duration::from_secs(2));
     let tries = cluster.state().produce_count;
     assert!((3..30).contains(&tries), "{tries} tries in 600 ms: there must be pauses that grow");
 }
@@ -302,7 +304,7 @@ async fn waiting_for_room_ends_with_the_delivery_timeout() {
     let begun = Instant::now();
     // The next two get their buffer space and hold it for as long; the last two wait in vain.
     let sent = futures::future::join_all([large(), large(), large(), large()]).await;
-    assert!(begun.elapsed() < Duration::from_secs(2));
+    assert_below(begun.elapsed(), Duration::from_secs(2));
     let is_full = |sent: &Result<_, ProduceError>| matches!(sent, Err(ProduceError::BufferFull { .. }));
     assert_eq!(sent.iter().map(is_full).collect::<Vec<_>>(), [false, false, true, true]);
 }
@@ -331,7 +333,7 @@ async fn the_delivery_timeout_is_kept_and_the_partition_works_again_afterwards()
         deliveries.push(producer.send(record(value)).await.unwrap());
     }
     let outcomes = futures::future::join_all(deliveries).await;
-    assert!(begun.elapsed() < Duration::from_secs(2), "took {:?}", begun.elapsed());
+    assert_below(begun.elapsed(), Duration::from_secs(2));
     assert!(matches!(outcomes[0], Err(ProduceError::TimedOut { outcome_unknown: true, .. })), "{:?}", outcomes[0]);
     assert!(outcomes[7].as_ref().is_err_and(ProduceError::has_no_side_effects), "the eighth never left the client");
     cluster.stall(false);
