@@ -11,6 +11,8 @@ PROGRAMS := --package quorate-cli --package quorate-node
 LIBRDKAFKA := --features quorate-chaos-tests/librdkafka
 COMMIT = $(shell packaging/commit.sh)
 export CARGO
+# The recipes look for the binaries there, even if the configuration of cargo names another directory.
+export CARGO_BUILD_TARGET_DIR := $(CURDIR)/target
 # The user's own rustc wrapper, such as sccache: scripts/rustc-for-tests.sh calls it.
 export NEXT_RUSTC_WRAPPER := $(if $(findstring rustc-for-tests,$(RUSTC_WRAPPER)),,$(RUSTC_WRAPPER))
 # Huge pages for the allocator of rustc and clippy, which then need less CPU time, above all in a virtual machine.
@@ -18,7 +20,7 @@ ifneq ($(wildcard /sys/kernel/mm/transparent_hugepage),)
 export MALLOC_CONF ?= thp:always,metadata_thp:always
 endif
 
-.PHONY: demo test http console weed s3 install simulate simulate-ci chaos chaos-tests verify lint-scripts fix expectations api \
+.PHONY: demo test kafka-clients http console weed s3 install simulate simulate-ci chaos chaos-tests verify lint-scripts fix expectations api \
 	build build-times programs chaos-programs optimized simulator librdkafka-path rocksdb-bindings help
 
 help:

@@ -66,8 +66,8 @@ with_tool() {
 
 summarize() {
     local skipped
-    # The second form is that of the Kafka clients.
-    skipped=$(sed -nE 's/^skipped: //p; s/^([a-z-]+)  +skipped .*/the client \1/p' "$log" | sort -u | paste -sd';')
+    # The other forms are those of the Kafka clients and of Python's unittest.
+    skipped=$(sed -nE 's/^skipped: //p; s/^([a-z-]+)  +skipped .*/the client \1/p; s/.* skipped \x27(.*)\x27$/\1/p' "$log" | sort -u | paste -sd';')
     skipped=${skipped:-nothing}
     echo "== all checks passed in $SECONDS s; skipped: ${skipped//;/; }"
 }

@@ -1,7 +1,7 @@
 # The long tier of the tests, which CONTRIBUTING.md describes. Included by the Makefile.
 
 # Each part runs alone, too. The workflow in .github/workflows/long.yml gets them from `make long-parts`.
-LONG_PARTS := seeds planted test-late test-real-time chaos-full-rate optimized-demo released mixed-versions kafka-clients \
+LONG_PARTS := seeds planted test-late test-real-time chaos-full-rate optimized-demo released mixed-versions all-clients \
 	check-targets from-git sdk-packages packaging artifacts
 
 .PHONY: long long-parts $(LONG_PARTS) soak
@@ -33,7 +33,7 @@ test-late:
 
 # As on macOS, which has no virtual time.
 test-real-time:
-	@$(MAKE) --no-print-directory test REAL_TIME=1
+	@$(MAKE) --no-print-directory test TIER=base,ci REAL_TIME=1
 
 CHECKED := --profile checked --locked $(PROGRAMS) --package quorate-chaos-tests $(LIBRDKAFKA)
 chaos-full-rate: librdkafka-path
@@ -51,6 +51,11 @@ released: programs
 # BASELINE is a directory with the binaries of an older build. The default is the last release.
 mixed-versions: programs
 	@old="$(or $(BASELINE),$$(chaos-tests/released/check.sh --programs))" && chaos-tests/tests/mixed_versions.py "$$old" "$(BIN)"
+
+# The test `upgrade` starts with the release that had no authentication. With CI set, a missing client would be skipped.
+all-clients:
+	@for program in go mvn npm tshark; do command -v $$program >/dev/null || { echo "$$program is not installed; the tests need it" >&2; exit 1; }; done
+	@old=$$(chaos-tests/released/check.sh --programs 8424bcc) && RELEASED=$$old env -u CI $(MAKE) --no-print-directory kafka-clients
 
 check-targets: cross-tools
 	@scripts/check-targets.sh "$(TARGET)"

@@ -42,15 +42,19 @@ jobs:
           # The releases are built from their commits.
           fetch-depth: 0
       - uses: ./.github/actions/debian
-      - if: matrix.part == 'kafka-clients' || matrix.part == 'packaging'
+      - if: matrix.part == 'all-clients' || matrix.part == 'packaging'
         uses: actions/setup-go@v6
         with:
           go-version: stable
           cache: false
-      - if: matrix.part == 'kafka-clients'
-        run: apt-get install -y -qq default-jdk-headless maven
-      # With CI set, a Kafka client that cannot be installed would be skipped.
-      - run: env -u CI make ${{ matrix.part }}
+      - if: matrix.part == 'all-clients'
+        run: DEBIAN_FRONTEND=noninteractive apt-get install -y -qq default-jdk-headless maven postgresql tshark
+      - run: make ${{ matrix.part }}
+      - uses: actions/cache/save@v5
+        if: matrix.part == 'released'
+        with:
+          path: ~/.cache/quorate/releases
+          key: releases-${{ hashFiles('chaos-tests/released/releases.txt', 'chaos-tests/released/generate.sh') }}
       - if: matrix.part == 'artifacts' && github.ref_type == 'tag'
         uses: actions/upload-artifact@v6
         with:

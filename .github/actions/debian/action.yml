@@ -17,3 +17,8 @@ runs:
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none
+    # The long tier saves it.
+    - uses: actions/cache/restore@v5
+      with:
+        path: ~/.cache/quorate/releases
+        key: releases-${{ hashFiles('chaos-tests/released/releases.txt', 'chaos-tests/released/generate.sh') }}
