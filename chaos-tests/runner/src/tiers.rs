@@ -25,10 +25,15 @@ const RULES: &[(&str, Tier)] = &[
     ("chaos-tests/tests/process ", Ci),
     // The tests of the harness and its checker.
     ("chaos-tests/src ", Ci),
-    // Models, and series of whole clusters. The base tier has cheaper tests of the same features.
+    // Models, random inputs, and series of whole clusters. The base tier has cheaper tests of the same features.
     ("chaos-tests/tests/simulated archive::", Ci),
+    ("chaos-tests/tests/simulated damage::", Ci),
+    ("chaos-tests/tests/simulated metadata_log::", Ci),
     ("chaos-tests/tests/simulated move_steps::", Ci),
     ("log-engine/tests/engine model::", Ci),
+    ("log-engine/tests/engine replay::a_crash_after_any_operation_loses_nothing_acknowledged_with", Ci),
+    ("node/coordinator/src tests::kafka::modern::histories::", Ci),
+    ("node/kafka-protocol/src tests::damage::", Ci),
     ("node/tests/kafka model::", Ci),
     ("sdk/testing/tests/cluster moves::", Ci),
     // Applications, many of which link a whole node.
