@@ -74,8 +74,9 @@ TESTS = {
     **{name: scripts.test for name in scripts.CLIENTS},
     **{f"{name}-transactions": transactions.test for name in scripts.CLIENTS},
     "kafka-transactions": transactions.test_tool,
-    "kcat-logins": logins.test,
+    # Before the first user, which creates _quorate/audit: kafka-configs rejects a topic name with a slash.
     "kafka-tools": commands.test,
+    "kcat-logins": logins.test,
     "kafka-acls": rights.test,
     "tls": tls.test,
     "closed": closed.test,
