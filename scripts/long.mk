@@ -35,10 +35,10 @@ test-late:
 test-real-time:
 	@$(MAKE) --no-print-directory test TIER=base,ci REAL_TIME=1
 
-CHECKED := --profile checked --locked $(PROGRAMS) --package quorate-chaos-tests $(LIBRDKAFKA)
+# The nodes of a chaos run are processes of quorate-chaos, so this reuses most of the build of the simulator.
 chaos-full-rate: librdkafka-path
-	$(CARGO) build $(CHECKED)
-	@$(MAKE) --no-print-directory chaos CHAOS="$(TARGET)/checked/quorate-chaos"
+	$(CARGO) build $(SIMULATOR) $(LIBRDKAFKA)
+	@$(MAKE) --no-print-directory chaos CHAOS="$(TARGET)/simulation/quorate-chaos"
 
 optimized-demo: optimized
 	@work=$$(mktemp -d); BASE_PORT=17101 scripts/demo.sh "$(OPTIMIZED)" "$$work"; status=$$?; \
@@ -69,5 +69,5 @@ soak: librdkafka-path simulator
 	QUORATE_MODEL_CASES=$(SOAK_CASES) $(CARGO) test --profile checked --locked --package quorate-log-engine --test engine model
 	FUZZ_EXECUTIONS=5000000 FUZZ_SEED=$$$$ $(CARGO) test --profile checked --locked --package quorate-log-engine --test format any_bytes
 	first=$$(date +%s); $(SIMULATE) --seeds $$first-$$((first + 1999))
-	$(CARGO) build $(CHECKED)
-	"$(TARGET)/checked/quorate-chaos" run --profile soak --seed $(SEED)
+	$(CARGO) build $(SIMULATOR) $(LIBRDKAFKA)
+	"$(TARGET)/simulation/quorate-chaos" run --profile soak --seed $(SEED)
