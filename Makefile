@@ -109,7 +109,8 @@ install:
 	@QUORATE_COMMIT=$(COMMIT) $(MAKE) --no-print-directory optimized
 	install -m 755 "$(OPTIMIZED)/quorate" "$(OPTIMIZED)/quorate-node" "$(INSTALL_DIR)"
 
-SIMULATOR := --profile simulation --locked --package quorate-chaos-tests
+# It contains the planted bugs, all inactive, because a second build for `make planted` would take almost as long as the first.
+SIMULATOR := --profile simulation --locked --package quorate-chaos-tests --features planted-bugs
 SIMULATE := "$(TARGET)/simulation/quorate-chaos" simulate
 simulator:
 	$(CARGO) build $(SIMULATOR)

@@ -21,12 +21,8 @@ seeds: simulator
 	$(SIMULATE) --seeds 1-18 $(ONLY_LASTING)
 	first=$$(date +%s); echo "seeds from $$first"; $(SIMULATE) --seeds $$first-$$((first + 299))
 
-# The binary with deliberately planted bugs is kept separate from the others.
-planted:
-	$(CARGO) build $(SIMULATOR) --features planted-bugs
-	mkdir -p "$(TARGET)/planted"
-	mv "$(TARGET)/simulation/quorate-chaos" "$(TARGET)/planted"
-	"$(TARGET)/planted/quorate-chaos" planted --seed $(SEED) $(call option,ARGS,)
+planted: simulator
+	"$(TARGET)/simulation/quorate-chaos" planted --seed $(SEED) $(call option,ARGS,)
 
 test-late:
 	@$(MAKE) --no-print-directory test TIER=base,ci LATE=1 SEED="2 3 4"

@@ -286,7 +286,10 @@ impl RunOptions {
         let archive = if self.has_archive { " --archive" } else { "" };
         let lasting: String = self.lasting.iter().map(|fault| format!(" --lasting {}", fault.name())).collect();
         // The rate of the clients depends on the build.
-        let build = if quorate_cluster_config::UNOPTIMIZED_NOTICE.is_some() { "" } else { " --profile simulation" };
+        let build = match quorate_cluster_config::UNOPTIMIZED_NOTICE {
+            Some(_) => "",
+            None => " --profile simulation -F planted-bugs",
+        };
         let features = if cfg!(feature = "librdkafka") { " -F librdkafka" } else { "" };
         format!(
             "cargo run{build} -p quorate-chaos-tests{features} -- run --seed {} --nemesis {nemeses} --seconds {}{every}{role}{overlap}{size}{netns}{nodes}{clients}{secure}{compaction}{transactions}{key_streams}{archive}{lasting}",
