@@ -45,7 +45,9 @@ def test_librdkafka(folder, cluster, kept, work):
         states.update({test: found["state"].lower() for test, found in tests.items() if "TESTS" not in chosen or test[:4] in chosen["TESTS"]})
 
     # 0139 and 0150 take minutes, and bring their own broker.
-    some("most", ["-E", "-p4"], {"TESTS_SKIP": "0077,0098,0139,0150"})
+    some("most", ["-E", "-p4"], {"TESTS_SKIP": "0055,0077,0098,0139,0150"})
+    # It measures latency, which the load of other tests would increase.
+    some("alone", ["-p1"], {"TESTS": "0055"})
     some("breaking", ["-p1"], {"TESTS": ",".join(BREAKING)})
     # Only these tests get KAFKA_PATH: with it, others expect a whole distribution of Kafka.
     tools = {"KAFKA_PATH": str(folder), "BROKERS": cluster.servers, "CLASSES": packages.classes(folder.with_name("apache-kafka"), kept)}
