@@ -1,10 +1,14 @@
 //! A topic that is created just after a node has started is spread over all healthy nodes.
 
-use super::operator::{Operator, as_soon_as, create_topic};
+use quorate::HealingRequest;
+
+use super::operator::{Operator, as_soon_as, create_topic, failed};
 use crate::chaos::workload::CHURN_PARTITIONS_MAX;
 
 /// Longer than it takes until a node counts as down.
 const DOWN_MS_MAX: u64 = 3_000;
+/// The fitness of a node that the earlier network faults have made unfit, now or a moment ago. New topics avoid such a node.
+const AVOIDED: [&str; 3] = ["slow", "partitioned", "recovering"];
 
 impl Operator<'_> {
     pub(super) async fn create_topic_after_start(&mut self) -> Result<(), String> {
@@ -32,8 +36,13 @@ impl Operator<'_> {
         let topic = create_topic(&client, partitions, 1).await?;
         self.steps.push(format!("created {partitions} partitions through node {asked}"));
         let replicas = || topic.partitions.iter().flat_map(|partition| &partition.replicas);
-        let mut entitled = before.iter().filter(|node| needed_for(node.replica_count) <= partitions);
-        match entitled.find(|node| replicas().all(|replica| replica.node != node.id)) {
+        let entitled = before.iter().filter(|node| needed_for(node.replica_count) <= partitions);
+        let mut skipped: Vec<_> = entitled.filter(|node| replicas().all(|replica| replica.node != node.id)).collect();
+        if !skipped.is_empty() {
+            let unfit = client.healing(HealingRequest::Status).await.map_err(failed)?.nodes;
+            skipped.retain(|node| !unfit.iter().any(|of| of.node == node.id && AVOIDED.contains(&of.fitness.as_str())));
+        }
+        match skipped.first() {
             Some(node) => Err(format!(
                 "a topic created just after node {started} had started is not spread over all healthy nodes: node {} has none \
                  of its {partitions} partitions",
