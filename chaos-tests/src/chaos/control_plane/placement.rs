@@ -1,14 +1,25 @@
 //! A topic that is created just after a node has started is spread over all healthy nodes.
 
-use quorate::HealingRequest;
+use std::time::Duration;
+
+use quorate::{HealingRequest, NodeHealing};
+use tokio::time::Instant;
 
 use super::operator::{Operator, as_soon_as, create_topic, failed};
 use crate::chaos::workload::CHURN_PARTITIONS_MAX;
 
 /// Longer than it takes until a node counts as down.
 const DOWN_MS_MAX: u64 = 3_000;
-/// The fitness of a node that the earlier network faults have made unfit, now or a moment ago. New topics avoid such a node.
-const AVOIDED: [&str; 3] = ["slow", "partitioned", "recovering"];
+
+/// Returns whether the earlier network faults may have made the controller consider a node unfit at `created`. New topics avoid it then.
+fn was_unfit(node: &NodeHealing, created: Instant) -> bool {
+    match node.fitness.as_str() {
+        "slow" | "partitioned" => true,
+        // New topics do use such a node, once the controller has received its report.
+        "recovering" => node.duration <= created.elapsed() + Duration::from_millis(DOWN_MS_MAX),
+        _ => false,
+    }
+}
 
 impl Operator<'_> {
     pub(super) async fn create_topic_after_start(&mut self) -> Result<(), String> {
@@ -33,6 +44,7 @@ impl Operator<'_> {
             before.iter().map(|other| (count + 1 + CHURN_PARTITIONS_MAX).saturating_sub(other.replica_count)).sum()
         };
         let partitions = before.len() as u32 * (2 + CHURN_PARTITIONS_MAX);
+        let created = Instant::now();
         let topic = create_topic(&client, partitions, 1).await?;
         self.steps.push(format!("created {partitions} partitions through node {asked}"));
         let replicas = || topic.partitions.iter().flat_map(|partition| &partition.replicas);
@@ -40,7 +52,7 @@ impl Operator<'_> {
         let mut skipped: Vec<_> = entitled.filter(|node| replicas().all(|replica| replica.node != node.id)).collect();
         if !skipped.is_empty() {
             let unfit = client.healing(HealingRequest::Status).await.map_err(failed)?.nodes;
-            skipped.retain(|node| !unfit.iter().any(|of| of.node == node.id && AVOIDED.contains(&of.fitness.as_str())));
+            skipped.retain(|node| !unfit.iter().any(|of| of.node == node.id && was_unfit(of, created)));
         }
         match skipped.first() {
             Some(node) => Err(format!(
