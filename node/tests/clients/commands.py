@@ -12,6 +12,7 @@ import judge
 import packages
 import processes
 from clusters import Quorate
+from own import Own
 
 TOOL_SECONDS = 120
 # The time for a change that completes in the background.
@@ -203,6 +204,15 @@ def load_commands(tools: Tools, topic: str, _brokers: list[int]) -> None:
 
 
 def test(folder: Path, cluster: Any, kept: Path, work: Path) -> str:
+    if not isinstance(cluster, Quorate):
+        return run_tools(folder, cluster, kept, work)
+    # Other tests may have created topics such as _quorate/audit, and kafka-configs rejects a name with a slash.
+    with Own(cluster, work / "tools") as own:
+        own.start()
+        return run_tools(folder, own, kept, work)
+
+
+def run_tools(folder: Path, cluster: Any, kept: Path, work: Path) -> str:
     if cluster.replicas != 3:
         raise judge.NotRun("this needs three brokers")
     tools, topic = Tools(folder, cluster, kept, work), f"tools-{os.getpid()}"

@@ -74,7 +74,6 @@ TESTS = {
     **{name: scripts.test for name in scripts.CLIENTS},
     **{f"{name}-transactions": transactions.test for name in scripts.CLIENTS},
     "kafka-transactions": transactions.test_tool,
-    # Before the first user, which creates _quorate/audit: kafka-configs rejects a topic name with a slash.
     "kafka-tools": commands.test,
     "kcat-logins": logins.test,
     "kafka-acls": rights.test,
