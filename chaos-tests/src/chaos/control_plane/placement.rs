@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::{HealingRequest, NodeHealing};
+use quorate::{HealingRequest, NodeHealing, NodeId};
 use tokio::time::Instant;
 
 use super::operator::{Operator, as_soon_as, create_topic, failed};
@@ -51,7 +51,9 @@ impl Operator<'_> {
         let entitled = before.iter().filter(|node| needed_for(node.replica_count) <= partitions);
         let mut skipped: Vec<_> = entitled.filter(|node| replicas().all(|replica| replica.node != node.id)).collect();
         if !skipped.is_empty() {
-            let unfit = client.healing(HealingRequest::Status).await.map_err(failed)?.nodes;
+            let mut unfit = client.healing(HealingRequest::Status).await.map_err(failed)?.nodes;
+            // It has seen no fault since its start.
+            unfit.retain(|of| of.node != NodeId(started));
             skipped.retain(|node| !unfit.iter().any(|of| of.node == node.id && was_unfit(of, created)));
         }
         match skipped.first() {
