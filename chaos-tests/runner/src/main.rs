@@ -76,6 +76,9 @@ fn main() -> ExitCode {
 
 /// Returns whether all tests passed.
 fn run(args: &Args) -> Result<bool> {
+    if args.suite.is_none() && args.tiers().contains(&Tier::Long) {
+        return Err("the tests of the long tier need other builds; run make chaos-tests or make long".into());
+    }
     let workspace = Workspace::read()?;
     let suites = workspace.build(args.suite.as_deref(), args.tiers())?;
     let needs_scheduler = args.late || args.check_replay;

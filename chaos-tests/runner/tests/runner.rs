@@ -53,6 +53,7 @@ fn failures_are_counted_and_print_the_command_that_repeats_them() {
     check("--seed 1", 2, &["modes.rs matches no test"]);
     check("--test case_passes --tier ci", 2, &["no selected test"]);
     check("--test case_passes --tier ci,base", 0, &["1 passed"]);
+    check("--test case_passes --tier base,long", 2, &["make long"]);
     check("--test has_no_token", 0, &["1 passed"]);
 
     // Without the library beside it, the runner falls back to real time.
