@@ -29,23 +29,21 @@ async fn wrong_use_is_told_in_one_line() {
     assert!(told.contains("--yes"), "{told}");
 
     let nowhere = format!("127.0.0.1:{}", free_ports(1)[0]);
-    // If the command waited for this timeout, the harness would report that it hangs.
-    let wrong = cli.run(&["topic", "list", "--timeout", "10m", "--server", &nowhere], b"").await;
-    assert_eq!(wrong.code, Some(1), "{wrong:?}");
-    assert!(wrong.stderr.contains(&nowhere) && wrong.stderr.lines().count() == 1, "{wrong:?}");
     let peer_port = cluster.nodes[0].peer_address();
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let silent_port = silent.local_addr().unwrap().to_string();
-    let command = ["topic", "list", "--timeout", "3s", "--server", &peer_port];
-    // The limit is a second command, which a busy machine delays as much as the first.
-    let control = ["topic", "list", "--timeout", "5s", "--server", &silent_port];
-    let wrong = tokio::select! {
-        biased;
-        wrong = cli.run(&command, b"") => wrong,
-        control = cli.run(&control, b"") => panic!("a command with a longer timeout ended first: {control:?}"),
-    };
-    assert_eq!(wrong.code, Some(1), "{wrong:?}");
-    assert!(wrong.stderr.contains(&peer_port) && wrong.stderr.lines().count() == 1, "{wrong:?}");
+    for (server, timeout, limit) in [(&nowhere, "10m", "3s"), (&peer_port, "3s", "5s")] {
+        let command = ["topic", "list", "--timeout", timeout, "--server", server];
+        // The limit is a second command, which a busy machine delays as much as the first.
+        let control = ["topic", "list", "--timeout", limit, "--server", &silent_port];
+        let wrong = tokio::select! {
+            biased;
+            wrong = cli.run(&command, b"") => wrong,
+            control = cli.run(&control, b"") => panic!("{command:?} took longer than {control:?}"),
+        };
+        assert_eq!(wrong.code, Some(1), "{wrong:?}");
+        assert!(wrong.stderr.contains(server) && wrong.stderr.lines().count() == 1, "{wrong:?}");
+    }
 
     let too_long = "a".repeat(250);
     for name in ["", "a b", "a/b/c", "a/", "/a", "..", "ä", &too_long] {

@@ -152,6 +152,7 @@ def idle_followers(cluster):
         # Node 2 has no followers. In turn, so that load on the machine affects both.
         loaded, control = map(sorted, zip(*[(cluster.probe_ms(), cluster.probe_ms(node=2)) for _ in range(200)]))
         assert loaded[100] < 20 * control[100], f"the median probe took {loaded[100]} ms, and {control[100]} ms without followers"
+        assert loaded[197] < max(100, 20 * control[197]), f"the p99 is {loaded[197]} ms, and {control[197]} ms without followers"
         slowest = loaded[-1]
         cluster.ok("POST", path, "awake")
         for follower in followers:
@@ -211,6 +212,8 @@ def errors(cluster):
     cluster.local("restart", "all", QUORATE_LOG__RESERVE_BYTES="1TiB")
     if shutil.disk_usage(cluster.directory).free < 1 << 40:
         expect(507, "free disk space", cluster.ask("POST", path, "x"))
+    else:
+        print("skipped: HTTP status 507 (the disk has more free space than a node can reserve)")
     cluster.local("restart", "all")
     cluster.ok("POST", path, "x")
     # The leader takes an append and cannot commit it.

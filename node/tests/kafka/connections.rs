@@ -19,6 +19,7 @@ use crate::{
     client::{Client, FETCH, NO_BATCH, PATIENCE, PRODUCE, batch, fetch, produce, records},
     groups::{GROUP, commit},
     server::Server,
+    timing::assert_below,
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -123,7 +124,7 @@ async fn clients_that_stop_in_the_middle_hold_up_nobody() {
     tokio::time::sleep(Duration::from_millis(100)).await;
     let began = Instant::now();
     Client::connect(&server.address).await.call(1, &MetadataRequest::default()).await;
-    assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
+    assert_below(began.elapsed(), Duration::from_secs(5));
     server.stop().await;
 }
 

@@ -24,6 +24,7 @@ use tokio::{
 use crate::{
     client::{Client, PATIENCE},
     server::Server,
+    timing::assert_below,
 };
 
 pub(crate) const GROUP: &str = "billing";
@@ -330,9 +331,11 @@ async fn a_member_that_leaves_and_goes_at_once_has_left() {
     let sdk = server.sdk().await;
     // Nothing was committed, so the group is deleted when its last member leaves.
     while !sdk.groups().await.unwrap().is_empty() {
-        assert!(began.elapsed() < Duration::from_secs(4), "it is there until its session ends");
+        assert!(began.elapsed() < PATIENCE, "the member has not left");
         sleep(Duration::from_millis(20)).await;
     }
+    // Before its session would have expired.
+    assert_below(began.elapsed(), Duration::from_secs(4));
     server.stop().await;
 }
 

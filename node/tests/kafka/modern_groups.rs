@@ -20,6 +20,7 @@ use crate::{
     client::{Client, PATIENCE},
     groups::{GROUP, commit, connect_to_coordinator, connect_to_living_coordinator},
     server::Server,
+    timing::assert_below,
 };
 
 type Partitions = Vec<ConsumerGroupHeartbeatTopic>;
@@ -203,9 +204,11 @@ async fn a_member_that_leaves_and_goes_at_once_has_left() {
     one.client.send(1, &leaving).await;
     drop(one);
     while !describe(&mut bootstrap).await.members.is_empty() {
-        assert!(began.elapsed() < Duration::from_secs(5), "the member is kept until its session ends");
+        assert!(began.elapsed() < PATIENCE, "the member has not left");
         sleep(Duration::from_millis(20)).await;
     }
+    // Before its session would have expired.
+    assert_below(began.elapsed(), Duration::from_secs(5));
     server.stop().await;
 }
 

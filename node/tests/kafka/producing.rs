@@ -26,6 +26,7 @@ use crate::{
     client::{Client, PATIENCE, PRODUCE, batch, eventually, fetch, produce, records},
     nodes::Nodes,
     server::Server,
+    timing::assert_below,
 };
 
 fn one() -> bytes::Bytes {
@@ -271,7 +272,7 @@ async fn requests_that_do_not_arrive_take_nothing_from_other_producers() {
     producer.send(ProducerRecord::from(Record::new("from the SDK", 0))).await.unwrap().await.unwrap();
     assert_eq!(client.produce("shared", 0, one()).await.base_offset, 1);
     // Connections that send nothing more time out after 10 seconds.
-    assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
+    assert_below(began.elapsed(), Duration::from_secs(5));
     server.stop().await;
 }
 

@@ -1,4 +1,4 @@
-//! Checks that the client keeps its timeouts.
+//! Upper limits on durations.
 
 use std::{env, time::Duration};
 

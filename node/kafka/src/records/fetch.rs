@@ -380,10 +380,10 @@ mod tests {
         for _ in 0..3 {
             wait(some, std::future::ready(()), until).await;
         }
-        assert!((3 * REREAD_INTERVAL..Duration::from_secs(10)).contains(&started.elapsed()));
-        let late = Instant::now();
-        wait(some, std::future::pending(), late).await;
-        wait(ReadTotals::default(), std::future::ready(()), until).await;
-        assert!(late.elapsed() < REREAD_INTERVAL, "no delay past the deadline or before the first record");
+        assert!((started + 3 * REREAD_INTERVAL..until).contains(&Instant::now()));
+        let late = wait(some, std::future::pending(), started);
+        assert!(late.now_or_never().is_some(), "no delay past the deadline");
+        let empty = wait(ReadTotals::default(), std::future::ready(()), until);
+        assert!(empty.now_or_never().is_some(), "no delay before the first record");
     }
 }
