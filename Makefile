@@ -21,11 +21,11 @@ export MALLOC_CONF ?= thp:always,metadata_thp:always
 endif
 
 .PHONY: demo test kafka-clients http console weed s3 install simulate simulate-ci chaos chaos-tests verify lint-scripts fix expectations api \
-	build build-times programs chaos-programs optimized simulator librdkafka-path rocksdb-bindings help
+	licenses build build-times programs chaos-programs optimized simulator librdkafka-path rocksdb-bindings help
 
 help:
 	@echo "make demo           replicate a file across three nodes, kill one node, and verify that no line is lost"
-	@echo "make test           run the Rust tests; SUITE=node/tests/kafka and TEST=name select some"
+	@echo "make test           run the base tier of the tests; SUITE=node/tests/kafka and TEST=name select some"
 	@echo "make chaos          run clusters of real processes under faults, and check every record; SEED selects the faults"
 	@echo "make simulate       run the same faults in a deterministic simulation; SEEDS=1-100 selects the runs"
 	@echo "make bench          measure throughput, latency and memory of three local nodes, compared with the raw disk"
@@ -92,10 +92,14 @@ console: chaos-programs
 	@[ -d "$(TARGET)/axe" ] || python3 -m pip install --quiet --no-deps --target "$(TARGET)/axe" axe-playwright-python==0.1.8
 	@PYTHONPATH="$(TARGET)/axe" http/tests/browser/run.py "$(BIN)" $(PICTURES)
 
+# $(call from_conda,VARIABLE,PACKAGE,VERSION) installs a package, unless VARIABLE names a program.
+from_conda = command -v "$($(1))" >/dev/null && exit; \
+	command -v micromamba >/dev/null || { echo "micromamba is not installed; install it, or set $(1) to the program of $(2)" >&2; exit 1; }; \
+	micromamba create --yes --quiet --prefix "$$(mkdir -p "$(TARGET)" && cd "$(TARGET)" && pwd)/$(2)" --channel conda-forge $(2)=$(3)
+
 WEED ?= $(TARGET)/seaweedfs/bin/weed
 weed:
-	@[ -x "$(WEED)" ] || command -v micromamba >/dev/null || { echo "micromamba is not installed; install it, or set WEED to SeaweedFS's program" >&2; exit 1; }
-	@[ -x "$(WEED)" ] || micromamba create --yes --quiet --prefix "$$(mkdir -p "$(TARGET)" && cd "$(TARGET)" && pwd)/seaweedfs" --channel conda-forge seaweedfs=4.18
+	@$(call from_conda,WEED,seaweedfs,4.18)
 
 s3: programs weed
 	@command -v kcat >/dev/null || { apt-get update -qq && apt-get install -y -qq kcat; }
@@ -151,8 +155,11 @@ verify: librdkafka-path lint-scripts
 	$(CARGO) clippy --locked --workspace --no-default-features -- -D warnings
 	$(CARGO) clippy --locked --workspace --all-targets $(LIBRDKAFKA) --features quorate-chaos-tests/planted-bugs -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps --quiet
-	@if $(CARGO) deny --version >/dev/null 2>&1; then $(CARGO) deny --locked check bans licenses sources; \
-	else echo "skipped: licenses and duplicate crates (cargo-deny is not installed)"; fi
+
+DENY ?= $(TARGET)/cargo-deny/bin/cargo-deny
+licenses:
+	@$(call from_conda,DENY,cargo-deny,0.19)
+	"$(DENY)" --locked check bans licenses sources
 
 # Compares the public Rust API with that of the releases. It reuses what `make verify` has compiled.
 api:
