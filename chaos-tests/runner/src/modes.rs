@@ -36,6 +36,8 @@ const RULES: &[(&str, Mode)] = &[
     ("sdk/testing/tests/simulation ", Compute),
     // Under the scheduler, ports are private to a process.
     ("sdk/testing/tests/ports ", Real),
+    // It needs a race between threads that do not block.
+    ("sdk/tests/against_a_fake_cluster tables::a_load_fails_if_its_last", Real),
     // It polls for the steps of a move, and a late poll misses the short ones.
     ("sdk/testing/tests/cluster moves::", Punctual),
     // The trim must reach the leader before that notices its isolation.

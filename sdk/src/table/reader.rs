@@ -126,13 +126,15 @@ impl Reader {
         }
         let catch_up = self.partitions.entry(id.index).or_default();
         self.state.send_modify(|state| {
+            let is_consistent = position >= catch_up.target;
+            if is_consistent && let Some(reloaded) = std::mem::take(catch_up).reloaded {
+                state.replace(id.index, reloaded);
+            }
             let progress = state.progress.entry(id.index).or_default();
             progress.position = position;
-            if position >= catch_up.target {
+            // A sync must not succeed just before the table stops at its limit.
+            if is_consistent && state.entries.bytes() <= state.limits.bytes_max {
                 progress.synced_to = Some(position);
-                if let Some(reloaded) = std::mem::take(catch_up).reloaded {
-                    state.replace(id.index, reloaded);
-                }
             }
         });
         let bytes = self.state.borrow().entries.bytes();

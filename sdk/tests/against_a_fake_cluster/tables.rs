@@ -172,6 +172,17 @@ async fn a_table_stops_at_its_memory_limit() {
     assert_eq!(client.table(&orders()).bytes_max(15_000).await.unwrap_err(), error);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_load_fails_if_its_last_batch_exceeds_the_memory_limit() {
+    let (_cluster, client) = start(1).await;
+    write(&client, "a=1").await;
+    // This thread races with the task of the table.
+    for _ in 0..200 {
+        let error = client.table(&orders()).bytes_max(1).await.unwrap_err();
+        assert_eq!(error.code(), Some(ErrorCode::LimitReached));
+    }
+}
+
 #[tokio::test]
 async fn a_slow_stream_of_changes_ends_with_an_error_and_others_continue() {
     let (_cluster, client) = start(1).await;
