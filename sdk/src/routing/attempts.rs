@@ -23,8 +23,8 @@ pub(crate) struct Attempts {
     timeout: Duration,
     backoff: Backoff,
     outcome_unknown: bool,
-    /// The reason why a node rejected the previous attempt. The deadline may cut the last one short.
-    rejection: Option<String>,
+    /// The failure of the previous attempt. The deadline may cut the last one short.
+    previous: Option<CallFailure>,
 }
 
 impl Attempts {
@@ -38,7 +38,7 @@ impl Attempts {
             timeout,
             backoff: Backoff::default(),
             outcome_unknown: false,
-            rejection: None,
+            previous: None,
         }
     }
 
@@ -73,6 +73,21 @@ impl Attempts {
         }
     }
 
+    /// Returns the reason for the last failure, and for the one before it if that says more.
+    fn explain(&self, last: &CallFailure) -> String {
+        let says_more = |previous: &&CallFailure| match previous {
+            CallFailure::Refused(_) => true,
+            CallFailure::Unreachable(reason) => Instant::now() >= self.deadline() && reason != last.reason(),
+            CallFailure::Unknown(_) => false,
+        };
+        match self.previous.as_ref().filter(says_more) {
+            Some(previous) if last.code().is_none() => {
+                format!("{}; the attempt before it failed: {}", last.reason(), previous.reason())
+            }
+            _ => last.reason().to_owned(),
+        }
+    }
+
     /// Handles a failed attempt: backs off if a retry may succeed, and otherwise returns the operation's error.
     ///
     /// The attempt's possible effects are recorded immediately, not by the future, which may be dropped before it runs.
@@ -91,16 +106,13 @@ impl Attempts {
             let pause = self.backoff.next();
             if Instant::now() + pause < self.deadline() {
                 tracing::debug!(action = self.action, ?failure, ?pause, "retrying");
-                self.rejection = failure.code().map(|_| failure.reason().to_owned());
+                self.previous = Some(failure.clone());
                 tokio::time::sleep(pause).await;
                 return Ok(());
             }
             let (action, waited) = (self.action.clone(), self.timeout);
             let (place, code) = (self.place.clone(), failure.code());
-            let reason = match self.rejection.take().filter(|_| code.is_none()) {
-                Some(rejection) => format!("{}; the attempt before it failed: {rejection}", failure.reason()),
-                None => failure.reason().to_owned(),
-            };
+            let reason = self.explain(failure);
             if matches!(failure, CallFailure::Unreachable(_)) && !self.outcome_unknown {
                 return Err(Error::Unreachable { action, place, waited, servers: servers(), reason });
             }
@@ -146,6 +158,18 @@ mod tests {
         let error = attempts.pause(&CallFailure::Unknown("silence".into()), String::new).await;
         let expected = "silence; the attempt before it failed: it is busy";
         assert!(matches!(&error, Err(Error::TimedOut { reason, .. }) if reason == expected), "{error:?}");
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_the_deadline_cuts_short_does_not_hide_the_reason() {
+        for (last, expected) in [("no time", "no time; the attempt before it failed: too old"), ("too old", "too old")]
+        {
+            let mut attempts = Attempts::new(Call::new("do it", Duration::from_secs(60)));
+            assert_eq!(attempts.pause(&CallFailure::Unreachable("too old".into()), String::new).await, Ok(()));
+            attempts.timeout = Duration::ZERO;
+            let error = attempts.pause(&CallFailure::Unreachable(last.into()), String::new).await;
+            assert!(matches!(&error, Err(Error::Unreachable { reason, .. }) if reason == expected), "{error:?}");
+        }
     }
 
     #[test]
