@@ -195,8 +195,8 @@ impl QuorateApi for Server {
     }
 
     async fn back_up_topic(self, context: Context, topic: TopicId) -> Result<bool, ApiError> {
-        let (member, deadline) = (self.session.member()?, work_until(context.deadline));
-        Ok(self.session.broker.archive.back_up(member, &[topic], true, deadline).await)
+        let deadline = before(context.deadline, BACKUP_MARGIN);
+        Ok(self.session.broker.archive.back_up(self.session.member()?, &[topic], true, deadline).await)
     }
 
     async fn restore_periods(self, _: Context, topic: Option<TopicName>) -> Result<Vec<RestorePeriod>, ApiError> {
@@ -374,9 +374,15 @@ impl QuorateApi for Server {
 
 /// The part of the client's deadline that is reserved for sending the response.
 const MARGIN: Duration = Duration::from_millis(100);
+/// The same for a request whose negative result is sent only at the deadline, and is not retried.
+const BACKUP_MARGIN: Duration = Duration::from_secs(2);
 
 /// Returns the time by which the work for a request with this deadline must finish.
 fn work_until(deadline: std::time::Instant) -> Instant {
+    before(deadline, MARGIN)
+}
+
+fn before(deadline: std::time::Instant, margin: Duration) -> Instant {
     let left = deadline.saturating_duration_since(std::time::Instant::now());
-    Instant::now() + left.saturating_sub(MARGIN.min(left / 4))
+    Instant::now() + left.saturating_sub(margin.min(left / 4))
 }
