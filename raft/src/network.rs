@@ -14,7 +14,7 @@ use openraft::{
         VoteRequest, VoteResponse,
     },
 };
-use quorate_cluster_config::{GroupKind, NodeId, ReplicaId};
+use quorate_cluster_config::{GroupKind, NodeId, ReplicaId, limits::HEARTBEATS_PER_ELECTION_TIMEOUT_MIN};
 use quorate_log_engine::BackgroundBudget;
 
 use crate::{
@@ -81,6 +81,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
     type SnapshotData = Bytes;
 
     /// Sends a heartbeat. It needs a deadline, because openraft sends no further one until this one has ended.
+    /// openraft suggests one heartbeat interval, but a longer round trip would then fail every linearizable read.
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
@@ -90,7 +91,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
             let reply = Pipeline::open(self.0.clone(), Lane::Heartbeat, stream::iter([request])).await?.next().await;
             reply.unwrap_or_else(|| Err(unreachable(io::Error::other("the session closed without a response"))))
         };
-        tokio::time::timeout(option.hard_ttl(), exchange).await.map_err(unreachable)?
+        let timeout = option.hard_ttl() * HEARTBEATS_PER_ELECTION_TIMEOUT_MIN;
+        tokio::time::timeout(timeout, exchange).await.map_err(unreachable)?
     }
 
     fn stream_append<'s, S>(&'s mut self, input: S, option: RPCOption) -> BoxFuture<'s, Result<Replies<'s>, Rpc>>

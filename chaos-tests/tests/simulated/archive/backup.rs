@@ -266,7 +266,7 @@ async fn points_are_whole_while_topics_are_created_all_the_time() {
 async fn a_slow_cluster_with_transactions_gets_whole_points() {
     let source = Source::start(&["orders"], 3_600 * SECOND).await;
     let mut producer = source.client.transactional("writer").build().await.unwrap();
-    let links = (1..=3).flat_map(|from| (1..=3).map(move |to| (Link { from, to }, Rule::Delay(SECOND / 14))));
+    let links = (1..=3).flat_map(|from| (1..=3).map(move |to| (Link { from, to }, Rule::Delay(SECOND / 12))));
     source.cluster.links.install(1, links.collect());
     let mut transaction = producer.begin();
     transaction.send(&name("orders"), Record::new("paid", 1)).await.unwrap();
