@@ -56,7 +56,7 @@ pub struct Ballot {
     pub voters: Members,
     /// The sets of voters that each need a majority: one set, or two during a change.
     pub quorums: Vec<Members>,
-    /// True if this replica must not start an election: its log is damaged and there are other voters.
+    /// True if this replica must leave elections to intact voters: its log is damaged and there are other voters.
     pub unfit: bool,
     leader_node: Option<NodeId>,
 }

@@ -32,6 +32,22 @@ impl Orders {
         Self { cluster, client, topic }
     }
 
+    /// All replicas have lost the same entries, so none can be repaired.
+    async fn damaged_everywhere() -> Self {
+        let orders = Self::start().await;
+        orders.fill().await;
+        orders.assert_whole().await;
+        for index in 0..3 {
+            orders.damage(index).await;
+        }
+        let is_found = async || match orders.partition().await.replicas {
+            all if all.iter().all(|replica| replica.detail.is_some()) => Ok(()),
+            all => Err(format!("{all:?}")),
+        };
+        until("the scrubbers have found the damage", 2 * WITHIN, is_found).await;
+        orders
+    }
+
     async fn partition(&self) -> PartitionInfo {
         self.client.topic(&self.topic).await.unwrap().partitions.remove(0)
     }
@@ -108,21 +124,26 @@ async fn a_damaged_leader_stays_if_the_other_replicas_are_damaged_too() {
     if is_real_time() {
         return;
     }
-    let orders = Orders::start().await;
-    orders.fill().await;
-    orders.assert_whole().await;
-    for index in 0..3 {
-        orders.damage(index).await;
-    }
-    let is_found = async || match orders.partition().await.replicas {
-        all if all.iter().all(|replica| replica.detail.is_some()) => Ok(()),
-        all => Err(format!("{all:?}")),
-    };
-    until("the scrubbers have found the damage", 2 * WITHIN, is_found).await;
+    let orders = Orders::damaged_everywhere().await;
     let mut ticks = tokio::time::interval(WITHIN / 60);
     for _ in 0..10 {
         ticks.tick().await;
         orders.client.append(&orders.topic).records([Record::new("later", 0)]).await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_replica_is_elected_if_no_intact_one_is_left() {
+    if is_real_time() {
+        return;
+    }
+    let mut orders = Orders::damaged_everywhere().await;
+    let (client, topic) = (orders.client.clone(), orders.topic.clone());
+    let append = async || client.append(&topic).records([Record::new("later", 0)]).await.unwrap().first_offset;
+    for index in 0..3 {
+        orders.cluster.nodes[index].kill_9();
+        assert_eq!(append().await, 32 + index as u64);
+        orders.cluster.nodes[index].start();
     }
 }
 

@@ -46,8 +46,8 @@ impl Outlook {
         let mut survivors: Vec<Survey> = found.iter().filter(is_known).cloned().collect();
         survivors.sort_by_key(|survey| (survey.damaged, Reverse(survey.tail), survey.replica));
         let there: BTreeSet<ReplicaId> = survivors.iter().map(|survey| survey.replica).collect();
-        // A damaged replica does not count: it does not stand for election, and does not vote for replicas with shorter
-        // logs.
+        // A damaged replica does not count: it leaves elections to intact replicas, and does not vote for those with
+        // shorter logs.
         let is_intact = |voter: &ReplicaId| survivors.iter().any(|survey| survey.replica == *voter && !survey.damaged);
         let majority_of = |survey: &Survey| {
             let enough = |voters: &quorate_raft::Members| {

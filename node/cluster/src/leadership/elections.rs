@@ -35,6 +35,9 @@ const ELECTION_MAX: Duration = Duration::from_secs(1);
 /// The random time that is added to it. It doubles with each consecutive failed election, this many times at most.
 const ELECTION_SPREAD: Duration = Duration::from_millis(500);
 const DOUBLINGS_MAX: u32 = 3;
+/// A failed candidate whose log is behind waits for this many election timeouts. In openraft, a voter with a longer log does not
+/// adopt the candidate's term, so it needs two elections to get ahead of it.
+const TIMEOUTS_WHEN_BEHIND: u32 = 3;
 /// An election takes this many consecutive writes: the candidate and a voter each save the vote, and then its result.
 const WRITES_PER_ELECTION: u32 = 4;
 /// The most time allowed for each of them, so that a disk that hung once does not delay the next election for long.
@@ -203,10 +206,14 @@ impl Elections {
             let others = responses
                 .iter()
                 .filter_map(|(node, tails)| Some((tails.get(&partition).copied().flatten()?, order(partition, *node))));
+            let is_behind = others.clone().any(|(tail, _)| tail > ours.0);
             // An unfit node stands last, but it does stand: it may have the only complete log.
             let before = others.filter(|theirs| *theirs > ours).count() + 2 * usize::from(is_unfit);
             if let Some(watch) = self.watched.get_mut(&id) {
                 watch.rank = Some(u32::try_from(before).unwrap_or(u32::MAX));
+                if is_behind && !watch.ballot.is_elected() && watch.ballot.candidate() == id {
+                    watch.next = watch.next.max(watch.since + watch.election_timeout * TIMEOUTS_WHEN_BEHIND);
+                }
             }
         }
     }
@@ -295,8 +302,7 @@ fn followers_are_current(member: &Member, leader: &PartitionReplica) -> bool {
 fn is_gone(member: &Member, replica: ReplicaId, watch: &Watch, led: &Led) -> bool {
     let Watch { ballot, since, doubt, .. } = watch;
     let (us, known) = (member.identity.node, since.elapsed());
-    if ballot.unfit || !ballot.voters.contains_key(&replica) || !matches!(ballot.role, Role::Follower | Role::Candidate)
-    {
+    if !is_electable(member, replica, ballot) || !matches!(ballot.role, Role::Follower | Role::Candidate) {
         return false;
     }
     if !member.detector.reaches_majority(us, &ballot.quorums) {
@@ -322,6 +328,21 @@ fn is_gone(member: &Member, replica: ReplicaId, watch: &Watch, led: &Led) -> boo
     }
 }
 
+/// Returns true if the replica may stand for election. A damaged leader is better than none.
+fn is_electable(member: &Member, replica: ReplicaId, ballot: &Ballot) -> bool {
+    ballot.voters.contains_key(&replica) && !(ballot.unfit && has_intact_peer(member, ballot))
+}
+
+/// Returns true if another live node has a voter for which it reports no damage or failure.
+fn has_intact_peer(member: &Member, ballot: &Ballot) -> bool {
+    let suspects = member.detector.suspects();
+    let mut live = ballot.voters.iter().filter(|(_, node)| **node != member.identity.node && !suspects.contains(node));
+    live.any(|(voter, node)| {
+        let is_damaged = |_, status: &NodeStatus| status.replica(*voter).is_some_and(|known| known.failure.is_some());
+        member.peer_statuses.with_status(*node, is_damaged) != Some(true)
+    })
+}
+
 /// Returns true if the replica cannot stand for election until a change is reported: of the replica itself, of the
 /// nodes and suspects, or of the leaders on other nodes. Until then it needs no further checks.
 ///
@@ -333,11 +354,12 @@ fn is_settled(member: &Member, replica: ReplicaId, watch: &Watch, report: Option
         return false;
     }
     match ballot.node().filter(|_| ballot.is_elected()) {
-        Some(node) if node == member.identity.node => true,
+        // A damaged former leader waits for the reports of its peers.
+        Some(node) if node == member.identity.node => !ballot.unfit || ballot.role == Role::Leader,
         Some(node) => {
             report == Some(Report::Leads) && member.detector.knows(node) && !member.detector.suspects().contains(&node)
         }
-        None => ballot.unfit || !ballot.voters.contains_key(&replica),
+        None => !ballot.voters.contains_key(&replica),
     }
 }
 
@@ -407,7 +429,7 @@ impl Member {
         let mut tails: HashMap<GroupId, LogTail> = HashMap::new();
         for replica in running.iter().map(|replica| replica.raft()) {
             let ballot = replica.ballot();
-            if !ballot.unfit && ballot.voters.contains_key(&replica.id()) {
+            if is_electable(self, replica.id(), &ballot) {
                 let tail = tails.entry(replica.group_id()).or_default();
                 *tail = replica.log_tail().max(*tail);
             }
