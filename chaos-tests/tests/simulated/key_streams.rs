@@ -276,6 +276,9 @@ async fn bad_input_changes_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn idle_followers_do_not_hold_up_other_requests() {
+    if crate::is_real_time() {
+        return;
+    }
     let events = Events::indexed(1).await;
     let follow = |key| {
         let mut follower = events.key(key).follow(0);

@@ -85,7 +85,7 @@ async fn wait_for_no_conditions(client: &Client) {
     until("no node reports a condition", WITHIN, none).await;
 }
 
-/// Returns true if a test that pauses a node or reads its log must be skipped, because only the scheduler supports that.
+/// Returns true if a test must be skipped that pauses a node, reads its log, or depends on computation taking no time.
 fn is_real_time() -> bool {
     let is_real_time = !quorate_testing::simulation::is_simulated();
     if is_real_time {

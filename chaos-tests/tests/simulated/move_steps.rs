@@ -8,7 +8,7 @@ use quorate::{Client, Departure, MoveState, NodeId, TopicConfig, TopicName};
 use quorate_chaos_tests::harness::{Cluster, NodeKind, Reader, Writers, assert_exactly_once, connect, until};
 use quorate_metadata::MoveStep;
 
-use crate::{WITHIN, wait_until_idle};
+use crate::{WITHIN, is_real_time, wait_until_idle};
 
 const PARTITIONS: u32 = 24;
 /// The number of times that a test may retry if the leader died too late for the step.
@@ -76,6 +76,9 @@ async fn kill_at(cluster: &mut Cluster, step: MoveStep, begin: impl FnOnce()) ->
 }
 
 async fn the_metadata_leader_is_killed_during(step: MoveStep) {
+    if is_real_time() {
+        return;
+    }
     // A low speed, so that moves stay at each step for a moment.
     let settings = [("QUORATE_RAFT__CATCH_UP_BYTES_PER_SECOND", "1MiB")];
     let mut cluster = Cluster::start_with(NodeKind::Simulated, 4, &settings).await;

@@ -54,6 +54,11 @@ impl Client {
         decode_response(header, self.frame().await.unwrap(), MEMORY_MAX).unwrap()
     }
 
+    /// Returns true if the node has neither sent anything nor closed the connection.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.stream.try_read(&mut [0]).is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock)
+    }
+
     pub(crate) async fn call<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
         let header = self.send(version, request).await;
         self.receive(&header).await

@@ -22,9 +22,8 @@ use tokio::{
 };
 
 use crate::{
-    client::{Client, PATIENCE},
+    client::{Client, PATIENCE, eventually},
     server::Server,
-    timing::assert_below,
 };
 
 pub(crate) const GROUP: &str = "billing";
@@ -35,6 +34,7 @@ struct Member {
     id: String,
     instance: Option<String>,
     generation: i32,
+    session_timeout_ms: i32,
     /// All members, if this member is the group leader.
     members: Vec<String>,
 }
@@ -42,14 +42,21 @@ struct Member {
 impl Member {
     async fn connect(bootstrap: &mut Client, instance: Option<&str>) -> Self {
         let client = connect_to_coordinator(bootstrap).await;
-        Self { client, id: String::new(), instance: instance.map(str::to_owned), generation: -1, members: Vec::new() }
+        Self {
+            client,
+            id: String::new(),
+            instance: instance.map(str::to_owned),
+            generation: -1,
+            session_timeout_ms: 5_000,
+            members: Vec::new(),
+        }
     }
 
     fn joining(&self) -> JoinGroupRequest {
         let protocol = JoinGroupRequestProtocol { name: "range".to_owned(), metadata: b"wants".to_vec().into() };
         JoinGroupRequest {
             group_id: GROUP.to_owned(),
-            session_timeout_ms: 5_000,
+            session_timeout_ms: self.session_timeout_ms,
             rebalance_timeout_ms: 10_000,
             member_id: self.id.clone(),
             group_instance_id: self.instance.clone(),
@@ -322,6 +329,8 @@ async fn a_member_that_leaves_and_goes_at_once_has_left() {
     let server = Server::start().await;
     let mut bootstrap = server.with_topic("orders", 1).await;
     let mut member = Member::connect(&mut bootstrap, None).await;
+    // The session does not expire during the test.
+    member.session_timeout_ms = 600_000;
     assert_eq!(member.join().await, ErrorCode::NONE);
     assert!(member.sync().await.is_ok());
     let began = Instant::now();
@@ -334,8 +343,6 @@ async fn a_member_that_leaves_and_goes_at_once_has_left() {
         assert!(began.elapsed() < PATIENCE, "the member has not left");
         sleep(Duration::from_millis(20)).await;
     }
-    // Before its session would have expired.
-    assert_below(began.elapsed(), Duration::from_secs(4));
     server.stop().await;
 }
 
@@ -436,11 +443,10 @@ async fn persist(
 /// The killed node is still advertised until the others detect the failure, and may briefly accept connections.
 pub(crate) async fn connect_to_living_coordinator(bootstrap: &mut Client, killed: Option<u16>) -> Client {
     let request = FindCoordinatorRequest { key: GROUP.to_owned(), ..FindCoordinatorRequest::default() };
-    loop {
+    let found = eventually(async || {
         let found = bootstrap.call(3, &request).await;
-        if found.error_code == ErrorCode::NONE && killed.is_none_or(|port| found.port != i32::from(port)) {
-            return Client::connect(&quorate::Address::parse(&format!("{}:{}", found.host, found.port)).unwrap()).await;
-        }
-        sleep(Duration::from_millis(50)).await;
-    }
+        (found.error_code == ErrorCode::NONE && killed.map(i32::from) != Some(found.port)).then_some(found)
+    })
+    .await;
+    Client::connect(&quorate::Address::parse(&format!("{}:{}", found.host, found.port)).unwrap()).await
 }

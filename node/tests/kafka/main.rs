@@ -30,8 +30,6 @@ mod scram_users;
 mod server;
 mod streams;
 mod tiering;
-#[path = "../../../sdk/tests/against_a_fake_cluster/timing.rs"]
-mod timing;
 mod tools;
 mod topic_configs;
 mod topic_uuids;

@@ -20,7 +20,6 @@ use crate::{
     client::{Client, PATIENCE},
     groups::{GROUP, commit, connect_to_coordinator, connect_to_living_coordinator},
     server::Server,
-    timing::assert_below,
 };
 
 type Partitions = Vec<ConsumerGroupHeartbeatTopic>;
@@ -207,8 +206,7 @@ async fn a_member_that_leaves_and_goes_at_once_has_left() {
         assert!(began.elapsed() < PATIENCE, "the member has not left");
         sleep(Duration::from_millis(20)).await;
     }
-    // Before its session would have expired.
-    assert_below(began.elapsed(), Duration::from_secs(5));
+    assert!(2 * PATIENCE < SESSION_TIMEOUT, "its session may have expired instead");
     server.stop().await;
 }
 

@@ -26,7 +26,6 @@ use crate::{
     client::{Client, PATIENCE, PRODUCE, batch, eventually, fetch, produce, records},
     nodes::Nodes,
     server::Server,
-    timing::assert_below,
 };
 
 fn one() -> bytes::Bytes {
@@ -267,12 +266,10 @@ async fn requests_that_do_not_arrive_take_nothing_from_other_producers() {
         stalled.push(client);
     }
     tokio::time::sleep(Duration::from_millis(100)).await;
-    let began = Instant::now();
     let producer = server.sdk().await.producer(&TopicName::parse("shared").unwrap()).build().await.unwrap();
     producer.send(ProducerRecord::from(Record::new("from the SDK", 0))).await.unwrap().await.unwrap();
     assert_eq!(client.produce("shared", 0, one()).await.base_offset, 1);
-    // Connections that send nothing more time out after 10 seconds.
-    assert_below(began.elapsed(), Duration::from_secs(5));
+    assert!(stalled.iter().all(Client::is_waiting), "the appends have waited for their timeouts");
     server.stop().await;
 }
 

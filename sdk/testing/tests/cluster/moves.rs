@@ -70,6 +70,11 @@ async fn at_step(client: &Client, step: MoveState) -> (NodeId, NodeId) {
 }
 
 async fn both_lose_power(step: MoveState, first: First) {
+    if !quorate_testing::simulation::is_simulated() {
+        // In real time, the step may end between its observation and the power failure.
+        println!("skipped: this test needs virtual time");
+        return;
+    }
     let mut cluster = Cluster::builder(5).client_timeout(Duration::from_secs(5)).start().await.unwrap();
     // Node 5 gets no replicas while it is down. Its share afterwards, and evening out the sizes, are the moves.
     cluster.kill(5).unwrap();

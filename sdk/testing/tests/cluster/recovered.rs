@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use quorate::{
     Client, CommitMode, Consumer, ErrorCode, GroupConsumer, Name, OnTruncated, OutlookInfo, Record, TopicConfig,
-    TopicInfo, TopicName,
+    TopicName,
 };
 use quorate_testing::Cluster;
 
@@ -83,9 +83,10 @@ async fn consumers_of_records_that_a_recovery_lost_are_told_or_go_on_where_other
     let leader = topic.partitions[0].leader.unwrap().0;
     let survivor = *replicas.iter().find(|node| **node != leader).unwrap();
     append(&client, "kept", 5).await;
-    let has_all = |topic: TopicInfo| topic.partitions[0].replicas.iter().all(|replica| replica.log_end_offset == 5);
-    until("all replicas have all", async || client.topic(&orders()).await.ok().filter(|topic| has_all(topic.clone())))
-        .await;
+    // Records that the survivor does not know to be committed would also count as possibly different.
+    let mut at_survivor = client.consumer(&orders()).only_from_node(quorate::NodeId(survivor)).build().await.unwrap();
+    read(&mut at_survivor, 5).await;
+    drop(at_survivor);
 
     // One replica gets no more records; then the other replicas are lost.
     cluster.isolate(survivor as u16).unwrap();
