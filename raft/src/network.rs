@@ -14,7 +14,7 @@ use openraft::{
         VoteRequest, VoteResponse,
     },
 };
-use quorate_cluster_config::{GroupKind, NodeId, ReplicaId, limits::HEARTBEATS_PER_ELECTION_TIMEOUT_MIN};
+use quorate_cluster_config::{GroupKind, NodeId, ReplicaId};
 use quorate_log_engine::BackgroundBudget;
 
 use crate::{
@@ -31,6 +31,9 @@ use pipeline::{LaneSelector, Pipeline, Rpc, unreachable};
 
 /// A vote waits for its voter's `fsync`, which a loaded disk may hold up far longer than a heartbeat takes.
 const VOTE_TIMEOUT: Duration = pipeline::ANSWER_TIMEOUT;
+/// Timeout for the response to a heartbeat, in heartbeat intervals. A longer round trip fails every linearizable read. With more
+/// intervals, one lost heartbeat could outlast the election timeout.
+const HEARTBEAT_TIMEOUT_INTERVALS: u32 = 2;
 /// A snapshot waits until its receiver has it on stable storage.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A leadership transfer is accepted immediately or not at all.
@@ -81,7 +84,6 @@ impl RaftNetworkV2<TypeConfig> for Network {
     type SnapshotData = Bytes;
 
     /// Sends a heartbeat. It needs a deadline, because openraft sends no further one until this one has ended.
-    /// openraft suggests one heartbeat interval, but a longer round trip would then fail every linearizable read.
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
@@ -91,7 +93,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
             let reply = Pipeline::open(self.0.clone(), Lane::Heartbeat, stream::iter([request])).await?.next().await;
             reply.unwrap_or_else(|| Err(unreachable(io::Error::other("the session closed without a response"))))
         };
-        let timeout = option.hard_ttl() * HEARTBEATS_PER_ELECTION_TIMEOUT_MIN;
+        let timeout = option.hard_ttl() * HEARTBEAT_TIMEOUT_INTERVALS;
         tokio::time::timeout(timeout, exchange).await.map_err(unreachable)?
     }
 

@@ -1,5 +1,5 @@
 //! Quarantine of a replica whose log is damaged but whose last entries and vote are intact. It votes and appends as
-//! usual, but does not lead, because other replicas can serve the damaged records. `repair` fetches those from its
+//! usual, but leaves leadership to replicas that can serve the damaged records. `repair` fetches those from its
 //! peers.
 
 use std::sync::atomic::Ordering::{AcqRel, Release};
@@ -10,7 +10,7 @@ use quorate_cluster_config::ReplicaId;
 use crate::{leadership::successor, replica::RaftReplica, status::Role};
 
 impl RaftReplica {
-    /// Prevents a replica with a damaged log from starting elections. It becomes eligible again once the log is repaired.
+    /// Stops the election timer of a replica with a damaged log. It becomes eligible again once the log is repaired.
     /// Until then it rejects leadership transfers to itself. A leader with timers transfers leadership; for the others the node
     /// does, which knows the intact replicas.
     ///

@@ -45,7 +45,7 @@ pub struct RaftStatus {
     pub failure: Option<String>,
     /// True if it stopped for lack of disk space or open files. If so, it can be started again once there are some.
     pub storage_full: bool,
-    /// The damaged part of its log. The replica still votes and appends, but it starts an election only if it is the
-    /// only voter, and it serves no read across the damage.
+    /// The damaged part of its log. The replica still votes and appends, but it leaves leadership to intact
+    /// voters, and it serves no read across the damage.
     pub damage: Option<String>,
 }

@@ -148,6 +148,30 @@ async fn a_damaged_replica_is_elected_if_no_intact_one_is_left() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_leader_adds_no_replica_until_the_damage_is_trimmed() {
+    if is_real_time() {
+        return;
+    }
+    let mut orders = Orders::damaged_everywhere().await;
+    // Without its first entry, the replica is suspect, and is replaced.
+    let first = orders.segments(&orders.partition().await, 0).remove(0);
+    orders.cluster.nodes[0].kill_9();
+    orders.cluster.nodes[0].alter_file(&first, |bytes| bytes.fill(7)).unwrap();
+    orders.cluster.nodes[0].start();
+    let replacement = async || orders.client.tasks().await.unwrap().moves.pop().ok_or(String::new());
+    until("the replacement has begun", WITHIN, replacement).await;
+    let mut ticks = tokio::time::interval(WITHIN / 60);
+    for _ in 0..5 {
+        ticks.tick().await;
+        orders.client.append(&orders.topic).records([Record::new("later", 0)]).await.unwrap();
+    }
+    orders.client.trim(&orders.topic, 0, 32).await.unwrap();
+    crate::wait_until_idle(&orders.client).await;
+    let mut consumer = orders.client.consumer(&orders.topic).from(quorate::Position::First).build().await.unwrap();
+    assert_eq!(consumer.poll(WITHIN).await.unwrap()[0].record.value.as_deref(), Some(&b"later"[..]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_damaged_state_of_a_coordinator_is_found_and_repaired() {
     if is_real_time() {
         return;

@@ -28,7 +28,7 @@ const INCOMPLETE_SINCE: u16 = 14;
 pub struct Outlook {
     /// The partition.
     pub partition: PartitionId,
-    /// True if it has a leader, or enough intact replicas to elect one. It then needs no recovery.
+    /// True if it has a leader, or enough replicas to elect one. It then needs no recovery.
     pub has_majority: bool,
     /// The running replicas. The first is the best recovery candidate: intact and complete, with the longest log.
     pub survivors: Vec<Survey>,
@@ -46,13 +46,15 @@ impl Outlook {
         let mut survivors: Vec<Survey> = found.iter().filter(is_known).cloned().collect();
         survivors.sort_by_key(|survey| (survey.damaged, Reverse(survey.tail), survey.replica));
         let there: BTreeSet<ReplicaId> = survivors.iter().map(|survey| survey.replica).collect();
-        // A damaged replica does not count: it leaves elections to intact replicas, and does not vote for those with
-        // shorter logs.
-        let is_intact = |voter: &ReplicaId| survivors.iter().any(|survey| survey.replica == *voter && !survey.damaged);
+        // A damaged replica counts only if all are damaged. Otherwise it leaves elections to the intact ones, and does not vote
+        // for those with shorter logs.
+        let all_damaged = survivors.iter().all(|survey| survey.damaged);
+        let counts = |voter: &ReplicaId| {
+            survivors.iter().any(|survey| survey.replica == *voter && (all_damaged || !survey.damaged))
+        };
         let majority_of = |survey: &Survey| {
-            let enough = |voters: &quorate_raft::Members| {
-                voters.keys().filter(|voter| is_intact(voter)).count() * 2 > voters.len()
-            };
+            let enough =
+                |voters: &quorate_raft::Members| voters.keys().filter(|voter| counts(voter)).count() * 2 > voters.len();
             survey.quorums.iter().all(enough)
         };
         let has_majority = survivors.iter().any(|survey| survey.leader.is_some() || majority_of(survey));
@@ -329,6 +331,8 @@ mod tests {
         let damaged = Survey { damaged: true, ..survey(2, 9, voters) };
         let found = [survey(1, 5, voters), damaged.clone()];
         assert!(!Outlook::new(PARTITION, &known(&[1, 2, 3]), &found).has_majority, "a damaged replica blocks it");
+        let found = found.map(|survey| Survey { damaged: true, ..survey });
+        assert!(Outlook::new(PARTITION, &known(&[1, 2, 3]), &found).has_majority, "they elect a damaged leader");
         let led = Survey { leader: Some(NodeId(2)), ..damaged };
         assert!(Outlook::new(PARTITION, &known(&[1, 2, 3]), &[led]).has_majority);
     }

@@ -330,7 +330,9 @@ fn is_gone(member: &Member, replica: ReplicaId, watch: &Watch, led: &Led) -> boo
 
 /// Returns true if the replica may stand for election. A damaged leader is better than none.
 fn is_electable(member: &Member, replica: ReplicaId, ballot: &Ballot) -> bool {
-    ballot.voters.contains_key(&replica) && !(ballot.unfit && has_intact_peer(member, ballot))
+    ballot.role != Role::Stopped
+        && ballot.voters.contains_key(&replica)
+        && !(ballot.unfit && has_intact_peer(member, ballot))
 }
 
 /// Returns true if another live node has a voter for which it reports no damage or failure.

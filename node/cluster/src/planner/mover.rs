@@ -146,6 +146,10 @@ pub(crate) async fn take_step(member: &Member, request: &StepRequest) -> Result<
         return Err(PeerFailure::Outdated);
     }
     let replica = running(member, row.partition).ok_or(PeerFailure::NotPartitionLeader(None))?;
+    // The leader would stop when the new replica needs the lost entries.
+    if row.step == MoveStep::Adding && row.add.is_some() && replica.raft().status().damage.is_some() {
+        return Err(PeerFailure::Refused("the log of the leader is damaged".to_owned()));
+    }
     // Raft would choose a successor without knowing which replicas are damaged or unfit.
     if row.step == MoveStep::Switching
         && row.drop.is_some_and(|drop| drop.replica == replica.raft().id())
