@@ -8,7 +8,6 @@ use quorate_protocol::{ApiError, TrimRequest, TrimResponse};
 
 use crate::cluster::{FakeCluster, orders};
 use crate::consuming::{SOON, fill, filled, read};
-use crate::timing::assert_below;
 
 /// Handles a trim request in the fake cluster.
 pub(crate) fn trim(cluster: &FakeCluster, node: NodeId, request: &TrimRequest) -> Result<TrimResponse, ApiError> {
@@ -90,10 +89,10 @@ async fn a_consumer_that_is_to_stop_ends_also_when_all_records_are_gone_before_i
     client.trim(&orders(), 0, 10).await.unwrap();
     let begun = Instant::now();
     assert_eq!((polled.poll(SOON).await, polled.is_done()), (Ok(Vec::new()), true));
-    assert_below(begun.elapsed(), SOON);
+    assert!(begun.elapsed() < SOON, "there is nothing to wait for");
     let begun = Instant::now();
     assert_eq!(tokio::time::timeout(SOON, streamed.next()).await, Ok(None));
-    assert_below(begun.elapsed(), SOON);
+    assert!(begun.elapsed() < SOON, "there is nothing to wait for");
 }
 
 #[tokio::test]

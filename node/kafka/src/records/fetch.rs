@@ -375,7 +375,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_fetch_below_min_bytes_does_not_reread_on_every_commit() {
-        let (started, until) = (Instant::now(), Instant::now() + Duration::from_secs(20));
+        let (started, until) = (Instant::now(), Instant::now() + Duration::from_secs(10));
         let some = ReadTotals { bytes: 1, is_cut: false };
         for _ in 0..3 {
             wait(some, std::future::ready(()), until).await;
