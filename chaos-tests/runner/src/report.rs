@@ -19,6 +19,8 @@ struct Progress {
 pub(crate) struct Report {
     suites: BTreeMap<String, Progress>,
     ignored_count: usize,
+    /// The passed runs that said that they had skipped something.
+    incomplete_count: usize,
     /// The commands that repeat the failed runs.
     failed: Vec<String>,
     /// A line for each run.
@@ -38,7 +40,7 @@ impl Report {
         }
         println!("running {} tests of {} suites", jobs.len(), suites.len());
         let (failed, times, is_single) = (Vec::new(), String::new(), jobs.len() == 1);
-        Self { suites, ignored_count, failed, times, is_single, started: Instant::now() }
+        Self { suites, ignored_count, incomplete_count: 0, failed, times, is_single, started: Instant::now() }
     }
 
     pub(crate) fn add(&mut self, job: &Job<'_>, Outcome { failure, output, elapsed, cpu_time }: &Outcome) {
@@ -54,7 +56,9 @@ impl Report {
         } else {
             progress.passed += 1;
             // Tests say so when the machine lacks what they need.
-            let shown = output.lines().filter(|line| self.is_single || line.starts_with("skipped: "));
+            let is_skip = |line: &str| line.starts_with("skipped: ");
+            self.incomplete_count += usize::from(output.lines().any(is_skip));
+            let shown = output.lines().filter(|line| self.is_single || is_skip(line));
             shown.for_each(|line| println!("{line}"));
         }
         let Progress { total, passed, failed, in_virtual_time } = *progress;
@@ -72,6 +76,9 @@ impl Report {
             println!("\nrepeat the failed tests:\n  {}", self.failed.join("\n  "));
         }
         let passed: usize = self.suites.values().map(|progress| progress.passed).sum();
+        if self.incomplete_count > 0 {
+            println!("{} of the passed tests skipped some or all of their checks", self.incomplete_count);
+        }
         println!("{passed} passed, {} failed, {} skipped", self.failed.len(), self.ignored_count);
         if let Some(path) = times {
             fs::write(path, self.times).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
