@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use crate::{
     BackgroundBudget, JournalOptions, LogWriters, ScrubOptions, TailCache, WriterStats,
-    journal::{Journals, discard_obsolete},
+    journal::{Journals, discard_obsolete, retry_replay},
     open_logs::OpenLogs,
     read::OpenSegments,
     scrub::{ScrubCounters, Scrubber},
@@ -150,6 +150,15 @@ impl LogEngine {
     pub fn replay_failed_logs(&self) -> io::Result<()> {
         let logs = self.logs.all().into_iter().filter_map(|log| log.upgrade());
         self.journals.as_ref().map_or(Ok(()), |journals| journals.replay_failed(logs))
+    }
+
+    /// Replays the writes that could not be replayed at startup, so that their logs can be opened. Blocks.
+    ///
+    /// # Errors
+    /// If the file with those writes cannot be read or replaced. A log that still fails remains marked as incomplete.
+    pub fn replay_incomplete_logs(&self, journal: &JournalOptions) -> io::Result<()> {
+        let _one = self.unreplayed.lock();
+        retry_replay(journal)
     }
 
     /// Records that the log in this directory was removed. Each later [`erase_journal`](Self::erase_journal) covers it.

@@ -2,7 +2,7 @@
 
 use std::{io, path::PathBuf, sync::Arc};
 
-use crate::{FrameError, Shortage};
+use crate::{FailureKind, FrameError, Shortage};
 
 /// An error opening a log. When in doubt, the open fails and no file is changed.
 #[derive(Debug, thiserror::Error)]
@@ -21,7 +21,23 @@ pub enum OpenError {
         /// The directory.
         path: PathBuf,
     },
-    /// A segment header is damaged, or it belongs to another segment, replica or cluster.
+    /// The journal has entries of the log that it could not write back.
+    #[error("{path}: its last entries could not be replayed from the journal yet: {reason}", path = path.display())]
+    Incomplete {
+        /// The log's directory.
+        path: PathBuf,
+        /// The error of the last replay.
+        reason: String,
+    },
+    /// A segment belongs to another replica or cluster.
+    #[error("{path}: {reason}", path = path.display())]
+    OtherOwner {
+        /// The segment file.
+        path: PathBuf,
+        /// Its owner, and the expected one.
+        reason: String,
+    },
+    /// A segment header is damaged, or it belongs to another segment.
     #[error("{path}: damaged segment header: {reason}", path = path.display())]
     SegmentHeader {
         /// The segment file.
@@ -111,13 +127,28 @@ impl From<LogFailure> for io::Error {
 }
 
 impl OpenError {
+    /// Returns the cause.
+    #[must_use]
+    pub fn kind(&self) -> FailureKind {
+        match self {
+            Self::Io { source, .. } => FailureKind::of(source),
+            Self::Lost { .. } => FailureKind::Missing,
+            Self::Incomplete { .. } => FailureKind::Device,
+            Self::OtherOwner { .. } => FailureKind::OtherOwner,
+            Self::Format { .. } => FailureKind::OtherFormat,
+            Self::SegmentHeader { .. }
+            | Self::SegmentMissing { .. }
+            | Self::Corrupt { .. }
+            | Self::TooShort { .. }
+            | Self::NoCheckpoint { .. }
+            | Self::Contradiction { .. } => FailureKind::Corrupt,
+        }
+    }
+
     /// The shortage that made the open fail, if it was one. A later open may succeed.
     #[must_use]
     pub fn shortage(&self) -> Option<Shortage> {
-        match self {
-            Self::Io { source, .. } => Shortage::of(source),
-            _ => None,
-        }
+        self.kind().shortage()
     }
 }
 
@@ -162,6 +193,18 @@ pub enum ReadError {
 }
 
 impl ReadError {
+    /// Returns the cause.
+    #[must_use]
+    pub fn kind(&self) -> FailureKind {
+        match self {
+            // The file is shorter than its successor's header says.
+            Self::Io { source, .. } if source.kind() == io::ErrorKind::UnexpectedEof => FailureKind::Corrupt,
+            Self::Io { source, .. } => FailureKind::of(source),
+            Self::Damaged { .. } | Self::Segment { .. } => FailureKind::Corrupt,
+            Self::Outdated { .. } => FailureKind::Other,
+        }
+    }
+
     /// Returns true if the log has changed since the read was planned. If so, plan the read again.
     #[must_use]
     pub fn is_outdated(&self) -> bool {

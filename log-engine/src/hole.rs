@@ -2,6 +2,8 @@
 
 use std::{fmt, ops::Range, path::PathBuf};
 
+use crate::FailureKind;
+
 /// Entries that were on stable storage and are no longer readable. The entries before and after them are readable.
 ///
 /// The end of a log with holes is intact, so the log accepts appends and votes as usual. However, a read must not skip
@@ -12,6 +14,8 @@ pub struct Hole {
     pub indexes: Range<u64>,
     /// The segment file.
     pub path: PathBuf,
+    /// The cause.
+    pub kind: FailureKind,
     /// A description of the problem.
     pub reason: String,
 }

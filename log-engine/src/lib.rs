@@ -15,6 +15,7 @@
 mod background;
 mod engine;
 mod error;
+mod failure;
 mod format;
 mod frame;
 mod hole;
@@ -36,6 +37,7 @@ mod write;
 pub use background::{BackgroundBudget, BackgroundWork};
 pub use engine::{EngineOptions, EngineStats, LogEngine};
 pub use error::{LogFailure, OpenError, ReadError};
+pub use failure::{FailureKind, StorageFailure};
 pub use format::{
     Checkpoint, CheckpointError, FORMAT, FRAME_HEADER_SIZE, FrameError, FrameHeader, FrameKind, IndexFile,
     IndexFileError, IndexPoint, LogStart, PreviousSegment, SEGMENT_HEADER_SIZE, SegmentExtent, SegmentHeader,
@@ -47,7 +49,7 @@ pub use inspect::{
     CheckpointSummary, Damage, FrameCounts, InspectOptions, InspectedFrame, Inspection, NextOpen, SegmentInspection,
     SegmentSpan, SegmentState, SideFile, Tail, inspect,
 };
-pub use journal::{JournalOptions, JournalRecovery, is_journal_corrupt, journal_is_needed, recover_journal};
+pub use journal::{JournalOptions, JournalRecovery, journal_is_needed, recover_journal};
 pub use log::{Log, LogOptions, ReadPlan, ReadStart, SegmentInfo};
 pub use read::{ColdRead, RecordTime, TimeLookup, TimeLookupStep, TimedRecord, record_timestamps};
 pub use recover::{Opened, RecoveredEntry, Recovery};

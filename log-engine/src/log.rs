@@ -240,11 +240,18 @@ impl Log {
     /// state does not include, and the state. Blocks.
     #[must_use]
     pub fn last_checkpoint(&self, next_index: u64) -> Option<(u64, Bytes)> {
+        self.checkpoints(next_index).find_map(Result::ok)
+    }
+
+    /// Reads the checkpoints at or before `next_index`, newest first. Damaged ones are left out, and unreadable ones are errors.
+    /// Blocks.
+    pub fn checkpoints(&self, next_index: u64) -> impl Iterator<Item = Result<(u64, Bytes), OpenError>> {
         let mut candidates: Vec<Segment> = self.shared.lock().segments.clone();
         candidates.retain(|segment| segment.checkpointed && segment.extent.base_index <= next_index);
-        let read =
-            |segment: &Segment| Some((segment.extent.base_index, checkpoint_state(&self.shared, &segment.extent)?));
-        candidates.iter().rev().find_map(read)
+        candidates.into_iter().rev().filter_map(|segment| match checkpoint_state(&self.shared, &segment.extent) {
+            Ok(state) => Some(Ok((segment.extent.base_index, state?))),
+            Err(source) => Some(Err(OpenError::Io { path: self.shared.directory.clone(), source })),
+        })
     }
 
     /// Truncates the log after `last` (all of it, if `None`); later appends continue from there. Returns the first log

@@ -198,7 +198,12 @@ fn durable_part(log: &Shared, number: u64) -> Option<(Stretch, u64)> {
 /// All damage in one segment whose entries end before `end_index`; `None` if `pace` returns false.
 fn damages(log: &Shared, stretch: &Stretch, end_index: u64, pace: &mut dyn FnMut(u64) -> bool) -> Option<Vec<Hole>> {
     let Stretch { file, extent, .. } = stretch;
-    let hole = |indexes, error: &ReadError| Hole { indexes, path: file.path.clone(), reason: reason(error) };
+    let hole = |indexes, error: &ReadError| Hole {
+        indexes,
+        path: file.path.clone(),
+        kind: error.kind(),
+        reason: reason(error),
+    };
     // Open the file without the cache, or the scrub would evict the segments that readers use.
     let handle = match file.writing() {
         Some(handle) => Ok(handle),
@@ -277,7 +282,7 @@ pub(crate) fn report(log: &Shared, stretch: &Stretch, error: &ReadError) {
         // A read from disk only touches bytes on stable storage, even in the active segment. So this is damage, too.
         if let ReadError::Damaged { path, index, .. } = error {
             let indexes = *index..index.saturating_add(1);
-            log.report(&stretch.file, Hole { indexes, path: path.clone(), reason: reason(error) });
+            log.report(&stretch.file, Hole { indexes, path: path.clone(), kind: error.kind(), reason: reason(error) });
         }
         return;
     }

@@ -3,7 +3,7 @@
 use std::{io, sync::Arc};
 
 use quorate_cluster_config::{HealingConfig, NodeConfig};
-use quorate_log_engine::is_journal_corrupt;
+use quorate_log_engine::FailureKind;
 use quorate_node_cluster::{
     Rejoiner,
     data_dir::{DataDir, DataDirError},
@@ -17,7 +17,8 @@ fn failed(config: &NodeConfig) -> impl FnOnce(io::Error) -> NodeError {
     |source| DataDirError::Io { path: config.data_dir.clone(), source }.into()
 }
 
-/// Obtains a new identity if a startup error proves that the node's data is corrupt. Otherwise returns that error.
+/// Asks for a new identity if a startup error proves that the node's data is corrupt, after which the startup must be repeated.
+/// Otherwise returns that error.
 pub(crate) async fn ask_if_corrupt(
     error: NodeError,
     config: &NodeConfig,
@@ -28,8 +29,8 @@ pub(crate) async fn ask_if_corrupt(
     let Ok(Some(mut rejoiner)) = Rejoiner::load(config) else { return Err(error) };
     let damage = match &error {
         NodeError::Store(error) if error.is_corruption() => error.to_string(),
-        NodeError::Engine(error) if is_journal_corrupt(error) => error.to_string(),
-        NodeError::Metadata(error) if error.is_corruption() => error.to_string(),
+        NodeError::Engine(error) if FailureKind::of(error) == FailureKind::Corrupt => error.to_string(),
+        NodeError::Metadata(error) if error.kind() == FailureKind::Corrupt => error.to_string(),
         NodeError::IdentityLost { .. } if rejoiner.has_same_store(config) => {
             "the key-value store has lost its rows".to_owned()
         }

@@ -4,7 +4,9 @@ use std::io;
 
 use bytes::Bytes;
 use quorate_cluster_config::ReplicaId;
-use quorate_log_engine::{FrameKind, Log, LogOptions, OpenError, Opened, RecoveredEntry, Recovery, Shortage};
+use quorate_log_engine::{
+    FailureKind, FrameKind, Log, LogOptions, OpenError, Opened, RecoveredEntry, Recovery, Shortage,
+};
 
 use crate::{
     checkpoint::{Checkpoint, GroupState},
@@ -46,17 +48,14 @@ pub enum ReplicaOpenError {
 }
 
 impl ReplicaOpenError {
-    /// Returns true if the error proves that stored data is corrupt. A log that is missing, unreadable, of another format or of
-    /// another cluster may be intact.
+    /// Returns the cause.
     #[must_use]
-    pub fn is_corruption(&self) -> bool {
+    pub fn kind(&self) -> FailureKind {
         match self {
-            Self::Log(OpenError::Io { .. } | OpenError::Format { .. } | OpenError::Lost { .. }) | Self::Raft { .. } => {
-                false
-            }
-            Self::Log(OpenError::SegmentHeader { reason, .. }) => !reason.starts_with("it belongs to cluster"),
-            Self::Log(_) | Self::Inconsistent { .. } => true,
-            Self::Store(error) => error.is_corruption(),
+            Self::Log(error) => error.kind(),
+            Self::Store(error) => error.kind(),
+            Self::Inconsistent { .. } => FailureKind::Corrupt,
+            Self::Raft { .. } => FailureKind::Other,
         }
     }
 
@@ -64,11 +63,7 @@ impl ReplicaOpenError {
     /// later.
     #[must_use]
     pub fn shortage(&self) -> Option<Shortage> {
-        match self {
-            Self::Log(error) => error.shortage(),
-            Self::Store(error) => error.shortage(),
-            Self::Inconsistent { .. } | Self::Raft { .. } => None,
-        }
+        self.kind().shortage()
     }
 }
 
@@ -246,11 +241,13 @@ fn open(
     tracing::info!(
         %replica, group = %record.group, entries, scanned_from, torn_bytes, rewritten_bytes, holes, "log opened"
     );
-    let snapshots = match Snapshots::open(&log, committed, may_start_at) {
-        Ok(snapshots) => snapshots,
-        Err(reason) => match log.last_checkpoint(start.index).map(|(_, state)| Checkpoint::decode(state)) {
+    let snapshots = match Snapshots::open(&log, committed, may_start_at)? {
+        Some(snapshots) => snapshots,
+        None => match log.last_checkpoint(start.index).map(|(_, state)| Checkpoint::decode(state)) {
             Some(Err(error)) if error.is_unsupported() => return Err(unsupported(directory, error.to_string()).into()),
-            _ => return inconsistent(reason),
+            _ => {
+                return inconsistent(format!("it has no valid checkpoint at the start of its log, at {}", start.index));
+            }
         },
     };
     Ok(OpenedLog { log, committed, scanned_from, memberships, snapshots })

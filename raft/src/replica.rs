@@ -19,6 +19,7 @@ use openraft::{
 };
 use parking_lot::Mutex;
 use quorate_cluster_config::{GroupId, GroupKind, NodeId, ReplicaId};
+use quorate_log_engine::{FailureKind, OpenError};
 use tokio::{sync::oneshot, task::JoinSet};
 
 use crate::{
@@ -139,9 +140,14 @@ impl RaftReplica {
         };
         let marked = Mutex::new(store.committed());
         let raft = Raft::new(replica, config, network, store.clone(), machine).await.map_err(|error| {
-            match store.damage() {
-                // Repair needs a running replica, so this damage stays.
-                Some(_) => ReplicaOpenError::Inconsistent { replica, reason: error.to_string() },
+            let mut holes = store.log().holes();
+            holes.retain(|hole| !hole.indexes.is_empty());
+            // Repair needs a running replica, so this damage stays.
+            if holes.iter().any(|hole| hole.kind == FailureKind::Corrupt) {
+                return ReplicaOpenError::Inconsistent { replica, reason: error.to_string() };
+            }
+            match holes.pop() {
+                Some(hole) => OpenError::Io { path: hole.path, source: hole.kind.with(hole.reason).into() }.into(),
                 None => failed(error.to_string()),
             }
         })?;

@@ -12,7 +12,7 @@
 use bytes::Bytes;
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use parking_lot::Mutex;
-use quorate_log_engine::Log;
+use quorate_log_engine::{Log, OpenError};
 
 use crate::{
     checkpoint::Checkpoint,
@@ -54,7 +54,15 @@ fn meta_of(last_log_id: LogId, checkpoint: &Checkpoint) -> SnapshotMeta {
 
 /// The newest checkpoint of a log at or before `next_index`, as a snapshot. Blocks.
 pub(crate) fn of_checkpoint(log: &Log, next_index: u64) -> Option<Snapshot> {
-    let (next_index, data) = log.last_checkpoint(next_index)?;
+    decode(log, log.last_checkpoint(next_index)?)
+}
+
+/// Like [`of_checkpoint`], but fails if the checkpoint is unreadable, which does not prove that it is damaged.
+pub(crate) fn try_of_checkpoint(log: &Log, next_index: u64) -> Result<Option<Snapshot>, OpenError> {
+    Ok(log.checkpoints(next_index).next().transpose()?.and_then(|checkpoint| decode(log, checkpoint)))
+}
+
+fn decode(log: &Log, (next_index, data): (u64, bytes::Bytes)) -> Option<Snapshot> {
     let last = next_index.checked_sub(1)?;
     let checkpoint = Checkpoint::decode(data.clone()).ok()?;
     let meta = meta_of(log_id(log.term_of(last)?, last), &checkpoint);
@@ -63,18 +71,19 @@ pub(crate) fn of_checkpoint(log: &Log, next_index: u64) -> Option<Snapshot> {
 
 impl Snapshots {
     /// Finds the snapshot of a trimmed log, right after an open: the checkpoint where the log starts or, if its file is
-    /// damaged, the next one that skips no retained record. Blocks.
+    /// damaged, the next one that skips no retained record. Returns `None` if there is none: this replica could never bring a new one
+    /// up to date. Blocks.
     ///
     /// # Errors
-    /// If there is none: this replica could never bring a new one up to date.
+    /// If only an unreadable checkpoint could serve.
     pub(crate) fn open(
         log: &Log,
         committed: Option<LogId>,
         may_start_at: impl Fn(u64, u64) -> bool,
-    ) -> Result<Self, String> {
+    ) -> Result<Option<Self>, OpenError> {
         let start = log.start().index;
         if start == 0 {
-            return Ok(Self::default());
+            return Ok(Some(Self::default()));
         }
         let end = committed.map_or(0, |id| id.index + 1);
         let segments = log.segments();
@@ -82,13 +91,20 @@ impl Snapshots {
             let in_reach = segment.base_index >= start && segment.base_index <= end;
             in_reach && (segment.base_index == start || may_start_at(segment.base_index, segment.base_offset))
         });
-        let begins_there = |base_index: u64| {
-            let snapshot = of_checkpoint(log, base_index)?;
-            snapshot.meta.last_log_id.is_some_and(|last| last.index + 1 == base_index).then_some(snapshot)
-        };
-        let found = could_be.map(|segment| segment.base_index).find_map(begins_there);
-        let found = found.ok_or_else(|| format!("it has no valid checkpoint at the start of its log, at {start}"))?;
-        Ok(Self { current: Mutex::new(Some(Current::OnDisk(found.meta))), next: Mutex::default() })
+        let mut otherwise = Ok(None);
+        for segment in could_be {
+            match try_of_checkpoint(log, segment.base_index) {
+                Ok(Some(found)) if found.meta.last_log_id.is_some_and(|last| last.index + 1 == segment.base_index) => {
+                    return Ok(Some(Self {
+                        current: Mutex::new(Some(Current::OnDisk(found.meta))),
+                        next: Mutex::default(),
+                    }));
+                }
+                Ok(_) => {}
+                Err(error) => otherwise = Err(error),
+            }
+        }
+        otherwise
     }
 
     /// The newest snapshot. Blocks.

@@ -112,8 +112,7 @@ fn open_metadata(
 ) -> Result<(LogStore, MetadataRemains), ReplicaOpenError> {
     let mut loaded = MetadataMachine::load(environment.store.clone(), environment.levels)?;
     let opened = open_log(environment, record, loaded.applied, None)?;
-    let inconsistent = |reason| ReplicaOpenError::Inconsistent { replica: record.replica, reason };
-    catch_up(&mut loaded, &opened.log).map_err(inconsistent)?;
+    catch_up(&mut loaded, &opened.log, record.replica)?;
     let store = LogStore::new(opened, None, environment.catch_up.clone());
     let in_log = store.last_membership();
     let membership = if in_log.log_id() > loaded.membership.log_id() { in_log } else { loaded.membership };

@@ -55,7 +55,7 @@ pub(super) fn checkpoint(
             terms: found.terms.len(),
             segments: found.segments.len(),
         }),
-        Err(reason) => SideFile::Damaged(reason),
+        Err(reason) => SideFile::Damaged(reason.to_string()),
     }
 }
 

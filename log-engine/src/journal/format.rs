@@ -14,7 +14,10 @@
 
 use quorate_record::crc32c;
 
-use crate::format::{u32_at, u64_at};
+use crate::{
+    FailureKind, StorageFailure,
+    format::{u32_at, u64_at},
+};
 
 /// The alignment of rounds. A partial page write would force the kernel to read the page first. This size is part
 /// of the format, whatever the kernel's page size.
@@ -73,13 +76,14 @@ fn seal<const SIZE: usize>(mut bytes: [u8; SIZE]) -> [u8; SIZE] {
 }
 
 /// Checks what `begin` and `seal` have written.
-fn check(bytes: &[u8], size: usize, magic: &[u8; 4]) -> Result<(), String> {
+fn check(bytes: &[u8], size: usize, magic: &[u8; 4]) -> Result<(), StorageFailure> {
     if bytes.len() < size || bytes[..4] != *magic || crc32c(&bytes[..size - 4]) != u32_at(bytes, size - 4) {
-        return Err("it is damaged".to_owned());
+        return Err(FailureKind::Corrupt.with("it is damaged"));
     }
     match bytes[4] {
         FORMAT => Ok(()),
-        other => Err(format!("format {other} is not supported (this build: {FORMAT}); use the build that wrote it")),
+        other => Err(FailureKind::OtherFormat
+            .with(format!("format {other} is not supported (this build: {FORMAT}); use the build that wrote it"))),
     }
 }
 
@@ -91,7 +95,7 @@ impl Current {
         seal(bytes)
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Result<Self, String> {
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, StorageFailure> {
         check(bytes, HEAD_SIZE, CURRENT)?;
         Ok(Self { generation: u64_at(bytes, 8), files: u32_at(bytes, 16) })
     }
@@ -105,7 +109,7 @@ pub(super) fn encode_file_head(salt: u64) -> [u8; HEAD_SIZE] {
 }
 
 /// The salt of a journal file.
-pub(super) fn decode_file_head(bytes: &[u8]) -> Result<u64, String> {
+pub(super) fn decode_file_head(bytes: &[u8]) -> Result<u64, StorageFailure> {
     check(bytes, HEAD_SIZE, FILE).map(|()| u64_at(bytes, 8))
 }
 
@@ -213,6 +217,8 @@ mod tests {
         let mut bytes = Current::default().encode();
         bytes[4] = 2;
         let error = Current::decode(&seal(bytes)).unwrap_err();
+        assert_eq!(error.kind, FailureKind::OtherFormat);
+        let error = error.message;
         assert!(error.contains("format 2"), "{error}");
     }
 

@@ -25,7 +25,7 @@ pub(crate) use background_sync::JournalStatus;
 pub use recover::{JournalRecovery, recover_journal};
 pub(crate) use rounds::{Journal, Piece};
 pub(crate) use sizes::WriteSizes;
-pub(crate) use unreplayed::discard_obsolete;
+pub(crate) use unreplayed::{discard_obsolete, retry_replay};
 
 use std::{
     collections::BTreeMap,
@@ -37,7 +37,7 @@ use std::{
 };
 
 use crate::{
-    Shortage, Vfs,
+    FailureKind, Shortage, StorageFailure, Vfs,
     format::{INCOMPLETE, UNFINISHED_SUFFIX},
     shared::Shared,
     write::{read_small_file, replace_file},
@@ -197,7 +197,7 @@ fn random() -> u64 {
 fn read_current(vfs: &dyn Vfs, directory: &Path) -> io::Result<Option<Current>> {
     let path = directory.join(CURRENT);
     let Some(bytes) = read_small_file(vfs, &path, HEAD_SIZE).map_err(at(&path))? else { return Ok(None) };
-    Current::decode(&bytes).map(Some).map_err(|reason| damaged(&path, &reason, ADVICE))
+    Current::decode(&bytes).map(Some).map_err(|failure| unusable(&path, &failure, ADVICE))
 }
 
 /// Returns true if the journal in `directory` may hold writes that the logs lack: the node is running, it was not shut
@@ -237,7 +237,7 @@ fn at(path: &Path) -> impl FnOnce(io::Error) -> io::Error {
             Some(Shortage::Files) => "; raise the open file limit, then restart the node",
             None => "",
         };
-        io::Error::new(error.kind(), format!("{}: {error}{advice}", path.display()))
+        io::Error::new(error.kind(), FailureKind::of(&error).with(format!("{}: {error}{advice}", path.display())))
     }
 }
 
@@ -245,14 +245,6 @@ fn at(path: &Path) -> impl FnOnce(io::Error) -> io::Error {
 const ADVICE: &str = "this journal may hold the last entries of any replica on this node: mount its disk, move the file back, or replace the node";
 
 /// The error for a journal that cannot be trusted.
-fn damaged(path: &Path, reason: &str, advice: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("{}: {reason}; {advice}", path.display()))
-}
-
-/// Returns true if an error of the engine's startup proves that the journal is corrupt. A journal that is missing, unreadable or of
-/// another format may be intact.
-#[must_use]
-pub fn is_journal_corrupt(error: &io::Error) -> bool {
-    let has = |reason: &str| error.to_string().ends_with(&format!("{reason}; {ADVICE}"));
-    error.kind() == io::ErrorKind::InvalidData && ["is damaged", "is truncated", "is malformed"].into_iter().any(has)
+fn unusable(path: &Path, failure: &StorageFailure, advice: &str) -> io::Error {
+    failure.kind.with(format!("{}: {failure}; {advice}", path.display())).into()
 }

@@ -5,10 +5,11 @@ use std::{collections::BTreeMap, io, path::PathBuf, sync::Arc, thread, time::Dur
 use quorate_record::crc32c;
 
 use super::{
-    at, damaged,
+    at,
     format::{HEAD_SIZE, PAGE, ROUND_HEAD_SIZE, RoundHead, decode_file_head},
+    unusable,
 };
-use crate::{Vfs, VfsFile, vfs::read_exact_at};
+use crate::{FailureKind, Vfs, VfsFile, vfs::read_exact_at};
 
 /// The number of read attempts and the pause between them. A disk may fail briefly while the machine boots.
 const TRIES: u32 = 5;
@@ -44,7 +45,7 @@ impl JournalFile {
     }
 
     pub(super) fn damaged(&self, reason: &str) -> io::Error {
-        damaged(&self.path, reason, self.advice)
+        unusable(&self.path, &FailureKind::Corrupt.with(reason), self.advice)
     }
 
     /// Reads this many bytes, retrying on errors.
@@ -71,7 +72,8 @@ impl JournalFile {
         if size < PAGE {
             return Err(self.damaged("it is truncated"));
         }
-        let salt = decode_file_head(&self.read(0, HEAD_SIZE)?).map_err(|reason| self.damaged(&reason))?;
+        let salt = decode_file_head(&self.read(0, HEAD_SIZE)?)
+            .map_err(|failure| unusable(&self.path, &failure, self.advice))?;
         let (mut rounds, mut unreadable) = (BTreeMap::new(), Vec::new());
         let mut position = PAGE;
         while position + ROUND_HEAD_SIZE as u64 <= size {

@@ -9,15 +9,15 @@ use std::{
 };
 
 use super::{
-    ADVICE, JournalOptions, Logs, damaged, file_path,
+    ADVICE, JournalOptions, Logs, file_path,
     format::{Current, PieceHead},
     read_current,
     reading::JournalFile,
     remove_files,
     replay::{JournaledWrite, ReplayOutcome, replay},
-    unreplayed, write_current,
+    unreplayed, unusable, write_current,
 };
-use crate::Vfs;
+use crate::{FailureKind, Vfs};
 
 /// A summary of the journal replay at startup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub fn recover_journal(options: &JournalOptions) -> io::Result<JournalRecovery> 
     let found = if vfs.directory_exists(directory) { read_current(vfs, directory)? } else { None };
     let Some(current) = found else {
         return match options.must_exist {
-            true => Err(damaged(directory, "the journal is missing", ADVICE)),
+            true => Err(unusable(directory, &FailureKind::Missing.with("the journal is missing"), ADVICE)),
             false => Ok(JournalRecovery::default()),
         };
     };
@@ -72,7 +72,7 @@ pub(super) fn collect_all(vfs: &dyn Vfs, directory: &Path, current: Current) -> 
     for number in 0..current.files {
         let path = file_path(directory, current.generation, number);
         let file = JournalFile::open(vfs, path.clone(), ADVICE)?;
-        let file = file.ok_or_else(|| damaged(&path, "it is missing", ADVICE))?;
+        let file = file.ok_or_else(|| unusable(&path, &FailureKind::Missing.with("it is missing"), ADVICE))?;
         collect(file, &mut logs)?;
     }
     Ok(logs)

@@ -1,5 +1,5 @@
-//! Writes that could not be replayed at startup. They are kept in the file `refused`, next to `current`, and retried at
-//! each later startup.
+//! Writes that could not be replayed at startup. They are kept in the file `refused`, next to `current`, and retried
+//! later.
 //!
 //! The file has the format of a journal file. It ends with an empty round, so that damage to its last bytes is not
 //! mistaken for a torn write. Its logs are marked as incomplete and cannot be opened. If a log has no marker, either
@@ -20,7 +20,7 @@ use super::{
     random,
     reading::JournalFile,
     recover::collect,
-    replay::JournaledWrite,
+    replay::{JournaledWrite, replay},
     why_incomplete,
 };
 use crate::{
@@ -57,6 +57,14 @@ fn read_all(vfs: &dyn Vfs, directory: &Path) -> io::Result<Logs> {
 /// Treats an unreadable marker as present.
 fn is_marked(vfs: &dyn Vfs, log: &Path) -> bool {
     !matches!(why_incomplete(vfs, log), Ok(None))
+}
+
+/// Replays the saved writes again. Other logs may be open, because a marked one cannot be.
+pub(crate) fn retry_replay(options: &JournalOptions) -> io::Result<()> {
+    let root = options.directory.parent().unwrap_or(&options.directory);
+    let logs = Vec::from_iter(read(&*options.vfs, &options.directory, root)?);
+    replay(&*options.vfs, root, &logs)?;
+    discard_obsolete(options)
 }
 
 /// Discards the writes of logs that were removed or have lost their marker, as the next startup would.

@@ -9,7 +9,8 @@ use std::{
 
 use super::{open::at, rewrite_tail::nonzero_end};
 use crate::{
-    Checkpoint, IndexFile, LogOptions, OpenError, SEGMENT_HEADER_SIZE, SegmentHeader, SegmentHeaderError, Vfs, VfsFile,
+    Checkpoint, FailureKind, IndexFile, LogOptions, OpenError, SEGMENT_HEADER_SIZE, SegmentHeader, SegmentHeaderError,
+    Vfs, VfsFile,
     format::{FORMAT, FileKind, UNFINISHED_SUFFIX, is_log_file},
     vfs::read_exact_at,
     write::read_small_file,
@@ -98,6 +99,8 @@ impl Segments {
         // The oldest checkpoint so far that is beyond the settled entries, and the number of segments down to it. Used
         // only if there is no older one.
         let mut spare = None;
+        // The error of a checkpoint that may be intact.
+        let mut unreadable = None;
         loop {
             let SegmentHeader { number, base_index, previous, .. } = scanned[scanned.len() - 1].header;
             let checksum = scanned[scanned.len() - 1].checksum;
@@ -105,7 +108,13 @@ impl Segments {
                 checkpoint.terms.last().is_none_or(|last| last.index < base_index)
                     && checkpoint.segments.last().is_none_or(|last| last.base_index <= base_index)
             };
-            let checkpoint = load_checkpoint(vfs, directory, listing, number, checksum)?;
+            let checkpoint = match load_checkpoint(vfs, directory, listing, number, checksum) {
+                Err(error @ OpenError::Io { .. }) => {
+                    unreadable = Some(error);
+                    None
+                }
+                loaded => loaded?,
+            };
             if let Some(checkpoint) = checkpoint.filter(stands_before) {
                 if base_index <= settled_end {
                     scanned.reverse();
@@ -125,6 +134,9 @@ impl Segments {
                 // The predecessor is missing. Whether it was trimmed is only known after the scan, so the caller
                 // decides.
                 _ => {
+                    if let Some(error) = unreadable {
+                        return Err(error);
+                    }
                     let Some((checkpoint, length)) = spare else {
                         return Err(match previous {
                             Some(previous) if scanned.iter().all(|found| found.header.start.index == 0) => {
@@ -194,11 +206,14 @@ pub(crate) fn read_header(
                 "it is segment {} of replica {}, expected segment {number} of replica {replica}",
                 header.number, header.replica
             );
-            Err(OpenError::SegmentHeader { path, reason })
+            match header.replica == replica && header.owner == owner {
+                true => Err(OpenError::SegmentHeader { path, reason }),
+                false => Err(OpenError::OtherOwner { path, reason }),
+            }
         }
         Ok((header, _)) if header.owner != owner => {
             let reason = format!("it belongs to cluster {:032x}, but this is cluster {owner:032x}", header.owner);
-            Err(OpenError::SegmentHeader { path, reason })
+            Err(OpenError::OtherOwner { path, reason })
         }
         Ok((header, checksum)) => Ok(Some(Found { header, checksum, handle, size })),
         Err(SegmentHeaderError::Format(found)) => Err(OpenError::Format { path, found, supported: FORMAT }),
@@ -221,7 +236,7 @@ pub(crate) fn decode_header(
     Ok(Some(SegmentHeader::decode(&head)))
 }
 
-/// The checkpoint of a segment; `None` if it is missing or damaged. Fails if another build has written it.
+/// The checkpoint of a segment; `None` if it is missing or damaged. Fails if it is unreadable, or if another build has written it.
 fn load_checkpoint(
     vfs: &dyn Vfs,
     directory: &Path,
@@ -237,8 +252,8 @@ fn load_checkpoint(
         Err(reason) => {
             let path = FileKind::Checkpoint.path(directory, number);
             check_format(vfs, path.clone())?;
-            tracing::warn!(path = %path.display(), reason, "ignoring an unusable checkpoint");
-            Ok(None)
+            tracing::warn!(path = %path.display(), %reason, "ignoring an unusable checkpoint");
+            if FailureKind::of(&reason) == FailureKind::Corrupt { Ok(None) } else { Err(at(path)(reason)) }
         }
     }
 }
@@ -249,14 +264,14 @@ pub(crate) fn read_checkpoint(
     directory: &Path,
     number: u64,
     segment_checksum: u32,
-) -> Result<Option<Checkpoint>, String> {
+) -> io::Result<Option<Checkpoint>> {
     let path = FileKind::Checkpoint.path(directory, number);
-    let Some(bytes) = read_small_file(vfs, &path, Checkpoint::SIZE_MAX).map_err(|error| error.to_string())? else {
+    let Some(bytes) = read_small_file(vfs, &path, Checkpoint::SIZE_MAX)? else {
         return Ok(None);
     };
-    let checkpoint = Checkpoint::decode(&bytes).map_err(|error| error.to_string())?;
+    let checkpoint = Checkpoint::decode(&bytes).map_err(|error| FailureKind::Corrupt.with(error.to_string()))?;
     if (checkpoint.segment, checkpoint.segment_checksum) != (number, segment_checksum) {
-        return Err("it belongs to another segment".to_owned());
+        return Err(FailureKind::Corrupt.with("it belongs to another segment").into());
     }
     Ok(Some(checkpoint))
 }

@@ -13,8 +13,8 @@ use super::{
     scan::{Recovery, Scan, SegmentScan, SegmentScanner, was_durable},
 };
 use crate::{
-    FrameError, FrameHeader, Hole, Log, LogEngine, LogOptions, LogStart, OpenError, SegmentExtent, SegmentHeader,
-    Shortage, SparseIndex, Vfs,
+    FailureKind, FrameError, FrameHeader, Hole, Log, LogEngine, LogOptions, LogStart, OpenError, SegmentExtent,
+    SegmentHeader, Shortage, SparseIndex, Vfs,
     format::{BATCH_FRAME_SIZE_MIN, FORMAT, FileKind},
     journal::why_incomplete,
     segment_file::SegmentFile,
@@ -134,10 +134,7 @@ pub(super) fn examine(
     recovery: &mut dyn Recovery,
 ) -> Result<Examined, OpenError> {
     if let Some(reason) = why_incomplete(vfs, directory).map_err(at(directory))? {
-        let reason = format!(
-            "its last entries could not be replayed from the journal; the next startup of the node retries: {reason}"
-        );
-        return Err(OpenError::Contradiction { path: directory.to_owned(), reason });
+        return Err(OpenError::Incomplete { path: directory.to_owned(), reason });
     }
     let mut found = Segments::find(vfs, directory, options, listing)?;
     if found.scanned.is_empty() && options.must_exist {
@@ -312,7 +309,7 @@ fn missing(state: &State, there: &BTreeSet<u64>) -> Vec<(Arc<SegmentFile>, Hole)
     let hole = |(segment, end): (&Segment, u64)| {
         let indexes = segment.extent.base_index.max(state.start.index)..end;
         let reason = "the file is missing".to_owned();
-        (segment.file.clone(), Hole { indexes, path: segment.file.path.clone(), reason })
+        (segment.file.clone(), Hole { indexes, path: segment.file.path.clone(), kind: FailureKind::Corrupt, reason })
     };
     gone.map(hole).collect()
 }

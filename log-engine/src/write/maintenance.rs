@@ -209,7 +209,7 @@ fn trim(log: &Arc<Shared>, recycling: &mut RecyclingLogs) -> io::Result<()> {
     // Before older segments are removed, make sure that the checkpoint at which recovery will start is intact.
     loop {
         let Some(base) = log.lock().trim_base() else { return Ok(()) };
-        if checkpoint_state(log, &base.extent).is_some() {
+        if matches!(checkpoint_state(log, &base.extent), Ok(Some(_))) {
             // The new start may be buffered, and `inspect` does not read the journal. A full disk must not prevent the trim.
             let active = log.lock().active().file.clone();
             active.writable().and_then(|file| file.flush()).ok();

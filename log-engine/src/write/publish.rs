@@ -8,7 +8,7 @@ use std::{
 use bytes::{Bytes, BytesMut};
 
 use crate::{
-    SegmentExtent, Vfs, VfsFile,
+    FailureKind, SegmentExtent, Vfs, VfsFile,
     format::{FileKind, UNFINISHED_SUFFIX},
     recover::read_checkpoint,
     shared::Shared,
@@ -68,23 +68,20 @@ pub(crate) fn read_small_file(vfs: &dyn Vfs, path: &Path, size_max: usize) -> io
     };
     let size = file.size()?;
     if size > size_max as u64 {
-        return Err(io::Error::new(
-            io::ErrorKind::InvalidData,
-            format!("the file has {size} bytes, the limit is {size_max}"),
-        ));
+        return Err(FailureKind::Corrupt.with(format!("the file has {size} bytes, the limit is {size_max}")).into());
     }
     let mut bytes = BytesMut::zeroed(size as usize);
     read_exact_at(&*file, &mut bytes, 0)?;
     Ok(Some(bytes.freeze()))
 }
 
-/// The caller's state from a segment's checkpoint; `None` if that is missing or damaged.
-pub(crate) fn checkpoint_state(log: &Shared, extent: &SegmentExtent) -> Option<Bytes> {
+/// The caller's state from a segment's checkpoint; `None` if that is missing or damaged. Fails if it is unreadable.
+pub(crate) fn checkpoint_state(log: &Shared, extent: &SegmentExtent) -> io::Result<Option<Bytes>> {
     match read_checkpoint(&*log.vfs, &log.directory, extent.number, extent.head_checksum) {
-        Ok(checkpoint) => checkpoint.map(|checkpoint| checkpoint.state),
+        Ok(checkpoint) => Ok(checkpoint.map(|checkpoint| checkpoint.state)),
         Err(reason) => {
-            tracing::warn!(directory = %log.directory.display(), segment = extent.number, reason, "ignoring an unusable checkpoint");
-            None
+            tracing::warn!(directory = %log.directory.display(), segment = extent.number, %reason, "ignoring an unusable checkpoint");
+            if FailureKind::of(&reason) == FailureKind::Corrupt { Ok(None) } else { Err(reason) }
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Logs that must fail to open, and whose files must not change.
 
 use quorate_faulty_vfs::{Fault, Filter, OperationKind};
-use quorate_log_engine::{OpenError, RealVfs};
+use quorate_log_engine::{FailureKind, OpenError, RealVfs};
 
 use crate::support::{Disk, Fixture, PowerCut, Visited, segment_path as segment};
 
@@ -44,7 +44,7 @@ fn a_created_log_is_there_after_a_power_cut() {
 fn a_log_of_another_replica_is_refused() {
     let mut fixture = closed();
     fixture.options.replica = 8;
-    assert!(matches!(refused(&mut fixture), OpenError::SegmentHeader { .. }));
+    assert!(matches!(refused(&mut fixture), OpenError::OtherOwner { .. }));
 }
 
 #[test]
@@ -139,4 +139,30 @@ fn the_real_file_system_keeps_a_log() {
     fixture.opened = Some(open(true).unwrap());
     let frames: Vec<_> = frames.iter().map(crate::support::image).collect();
     assert_eq!(fixture.read_all().unwrap(), frames);
+}
+
+#[test]
+fn only_wrong_bytes_count_as_corruption() {
+    type Provoke = fn(&mut Fixture);
+    fn fail_reads(fixture: &Fixture, suffix: &str, fault: Fault) {
+        fixture.disk.inject(Filter::on(OperationKind::Read).suffix(suffix), fault);
+    }
+    let cases: [(FailureKind, Provoke); 7] = [
+        (FailureKind::Corrupt, |fixture| fail_reads(fixture, ".checkpoint", Fault::FlipInRead)),
+        (FailureKind::Corrupt, |fixture| fixture.options.settled_through = Some(100)),
+        (FailureKind::Other, |fixture| fail_reads(fixture, ".checkpoint", Fault::Broken)),
+        (FailureKind::Other, |fixture| fail_reads(fixture, ".log", Fault::Broken)),
+        (FailureKind::OtherOwner, |fixture| fixture.options.owner += 1),
+        (FailureKind::OtherOwner, |fixture| fixture.options.replica += 1),
+        (FailureKind::Missing, |fixture| fixture.disk.paths().iter().for_each(|path| fixture.disk.lose(path))),
+    ];
+    for (number, (kind, provoke)) in cases.into_iter().enumerate() {
+        let mut fixture = Fixture::new(500);
+        fixture.restart(quorate_log_engine::LogStart { index: 9, term: 1, offset: 9 }).unwrap();
+        fixture.close();
+        fixture.options.must_exist = true;
+        provoke(&mut fixture);
+        let error = refused(&mut fixture);
+        assert_eq!(error.kind(), kind, "case {number}: {error}");
+    }
 }

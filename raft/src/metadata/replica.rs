@@ -6,7 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use quorate_cluster_config::GroupId;
+use quorate_cluster_config::{GroupId, ReplicaId};
 use quorate_log_engine::{FrameKind, Log, SegmentInfo};
 use quorate_metadata::{MetadataCommand, MetadataReply, MetadataState};
 use tokio::sync::watch;
@@ -38,24 +38,25 @@ pub enum MetadataError {
 
 /// Completes the installation of a snapshot that a crash interrupted: the log begins after the snapshot, but the store
 /// does not have its state yet. Blocks.
-pub(crate) fn catch_up(loaded: &mut Loaded, log: &Log) -> Result<(), String> {
+pub(crate) fn catch_up(loaded: &mut Loaded, log: &Log, replica: ReplicaId) -> Result<(), ReplicaOpenError> {
     let start = log.start().index;
     if start <= loaded.applied.map_or(0, |id| id.index + 1) {
         return Ok(());
     }
+    let inconsistent = |reason| ReplicaOpenError::Inconsistent { replica, reason };
     let refused = || {
-        format!(
+        inconsistent(format!(
             "its log starts at {start}, but the key-value store is behind that; do not restore a backup: if the other \
              nodes have a majority, start this node with an empty data directory and --join, then run `quorate node \
              remove OLD_ID --dead`; keep the old directory, because records without another replica exist only there"
-        )
+        ))
     };
-    let snapshot = snapshots::of_checkpoint(log, start).ok_or_else(refused)?;
-    let checkpoint = Checkpoint::decode(snapshot.snapshot).map_err(|error| error.to_string())?;
+    let snapshot = snapshots::try_of_checkpoint(log, start)?.ok_or_else(refused)?;
+    let checkpoint = Checkpoint::decode(snapshot.snapshot).map_err(|error| inconsistent(error.to_string()))?;
     let (GroupState::Metadata(state), Some(last)) = (checkpoint.state, snapshot.meta.last_log_id) else {
         return Err(refused());
     };
-    loaded.machine.replace_all(last, &checkpoint.membership, state).map_err(|error| error.to_string())?;
+    loaded.machine.replace_all(last, &checkpoint.membership, state)?;
     (loaded.applied, loaded.membership) = (Some(last), checkpoint.membership);
     Ok(())
 }
@@ -125,8 +126,7 @@ impl MetadataReplica {
         let open = move || {
             let mut loaded = load()?;
             let opened = open_log(&env, &rec, loaded.applied, None)?;
-            catch_up(&mut loaded, &opened.log)
-                .map_err(|reason| ReplicaOpenError::Inconsistent { replica: rec.replica, reason })?;
+            catch_up(&mut loaded, &opened.log, rec.replica)?;
             Ok::<_, ReplicaOpenError>((loaded, opened))
         };
         let failed = |error: tokio::task::JoinError| ReplicaOpenError::Raft {

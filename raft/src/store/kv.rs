@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use quorate_log_engine::Shortage;
+use quorate_log_engine::{FailureKind, Shortage};
 
 /// An error of the key-value store, with the store's own message.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -16,12 +16,21 @@ impl KvError {
         Shortage::told_by(&self.0)
     }
 
-    /// Returns true if the error proves that the store is corrupt. RocksDB also uses that word for files that are missing,
-    /// unreadable or of a newer format.
+    /// Returns the cause. RocksDB reports it only as text, and also speaks of corruption if files are missing, unreadable or of a
+    /// newer format.
+    #[must_use]
+    pub fn kind(&self) -> FailureKind {
+        let doubts = ["IO error", "No such file", "Permission denied", "nsupported", "nknown"];
+        if self.0.starts_with("Corruption: ") && !doubts.iter().any(|doubt| self.0.contains(doubt)) {
+            return FailureKind::Corrupt;
+        }
+        self.shortage().map_or(FailureKind::Other, FailureKind::Shortage)
+    }
+
+    /// Returns true if the error proves that the store is corrupt.
     #[must_use]
     pub fn is_corruption(&self) -> bool {
-        let doubts = ["IO error", "No such file", "Permission denied", "nsupported", "nknown"];
-        self.0.starts_with("Corruption: ") && !doubts.iter().any(|doubt| self.0.contains(doubt))
+        self.kind() == FailureKind::Corrupt
     }
 }
 

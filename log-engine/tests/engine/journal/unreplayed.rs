@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use quorate_faulty_vfs::{Fault, Filter, OperationKind};
-use quorate_log_engine::{OpenError, journal_is_needed};
+use quorate_log_engine::{FailureKind, journal_is_needed};
 
 use super::{Node, directory, first_segment, start::crashed, start::start};
-use crate::support::{Disk, JOURNAL, PowerCut};
+use crate::support::{Disk, JOURNAL, PowerCut, journal_options};
 
 fn is_marked(disk: &Disk, log: usize) -> bool {
     disk.paths().contains(&directory(log).join("incomplete"))
@@ -23,7 +23,7 @@ fn a_log_that_cannot_take_back_its_entries_is_refused_until_a_start_succeeds() {
             assert!(is_marked(&disk, 1));
             let error = node.open(1, false).err().unwrap();
             let text = error.to_string();
-            assert!(matches!(error, OpenError::Contradiction { .. }) && text.contains("the disk is broken"), "{text}");
+            assert!(error.kind() == FailureKind::Device && text.contains("the disk is broken"), "{text}");
             assert!([0, 2].iter().all(|number| node.open(*number, false).unwrap().next_index() == 1), "{kind:?}");
             disk.power_cut(PowerCut::LoseAll);
         }
@@ -129,4 +129,19 @@ fn a_log_that_is_refused_by_a_start_that_fails_is_whole_after_the_next_one() {
     assert_eq!(Node::start(&disk, 2).lengths(), [1, 1]);
     disk.power_cut(PowerCut::LoseAll);
     assert_eq!(Node::start(&disk, 2).lengths(), [1, 1]);
+}
+
+#[test]
+fn a_replay_that_has_failed_is_repeated_without_a_restart() {
+    let disk = crashed(2);
+    disk.inject(Filter::on(OperationKind::SyncFile).suffix(first_segment(1)), Fault::Broken);
+    let node = Node::start(&disk, 1);
+    let options = journal_options(node.vfs.clone(), true);
+    node.engine.replay_incomplete_logs(&options).unwrap();
+    assert!(node.open(1, false).is_err());
+    disk.heal_all();
+    node.engine.replay_incomplete_logs(&options).unwrap();
+    assert_eq!(node.open(1, false).unwrap().next_index(), 1);
+    node.engine.close_journal().unwrap();
+    assert_eq!(Node::start(&node.crash(), 2).lengths(), [1, 1]);
 }

@@ -84,7 +84,7 @@ fn is_behind_firewall(member: &Member) -> bool {
 
 fn evidence(member: &Member, sample: &Sample, own: &Vitals, others: &BTreeMap<NodeId, Vitals>) -> Evidence {
     let (metadata, probe_error) = (member.metadata.raft().status(), member.healing.probe_error.lock().clone());
-    let shortage = probe_error.as_deref().and_then(Shortage::told_by);
+    let shortage = probe_error.as_ref().and_then(|error| error.kind.shortage());
     let stopped = metadata
         .failure
         .filter(|_| !metadata.storage_full)
@@ -183,7 +183,8 @@ impl Prober {
             if let Some(error) = of_store.as_ref().filter(|error| error.is_corruption()) {
                 member.stop_to_rejoin(error);
             }
-            let error = of_store.map(|error| error.to_string()).or_else(|| probe::logs(environment).err());
+            let error =
+                of_store.map(|error| error.kind().with(error.to_string())).or_else(|| probe::logs(environment).err());
             *member.healing.probe_error.lock() = error;
         });
     }

@@ -2,13 +2,14 @@
 
 use std::io::{self, IoSlice};
 
+use quorate_log_engine::{FailureKind, StorageFailure};
 use quorate_raft::{Environment, KvBatch, KvError};
 
 /// The file in the directory of the logs. Its contents have no meaning. It is hidden, so that `replicas/*` matches only logs.
 const PROBE: &str = ".probe";
 
 /// Writes, syncs and reads one block. Blocks.
-pub(super) fn logs(environment: &Environment) -> Result<(), String> {
+pub(super) fn logs(environment: &Environment) -> Result<(), StorageFailure> {
     let (vfs, path, mut block) = (&environment.vfs, environment.directory.join(PROBE), [0; 512]);
     let file = match vfs.open(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => vfs.create(&path),
@@ -22,7 +23,7 @@ pub(super) fn logs(environment: &Environment) -> Result<(), String> {
     match probed {
         // A file of another user says nothing about the disk.
         Err(error) if error.kind() != io::ErrorKind::PermissionDenied => {
-            Err(format!("{}: {error}", environment.directory.display()))
+            Err(FailureKind::of(&error).with(format!("{}: {error}", environment.directory.display())))
         }
         _ => Ok(()),
     }

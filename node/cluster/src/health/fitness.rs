@@ -8,6 +8,7 @@ use std::{
 
 use parking_lot::Mutex;
 use quorate_cluster_config::{HealingConfig, NodeId};
+use quorate_log_engine::StorageFailure;
 use quorate_protocol::Condition;
 use tokio::{
     sync::{Notify, watch},
@@ -78,7 +79,7 @@ pub struct Healing {
     others: Mutex<BTreeMap<NodeId, Vitals>>,
     round_trips: Mutex<BTreeMap<NodeId, Window>>,
     /// The error of the last probe of the storage.
-    pub(crate) probe_error: Mutex<Option<String>>,
+    pub(crate) probe_error: Mutex<Option<StorageFailure>>,
     /// The reason why this node cannot use the archive, if most others can.
     pub archive_error: Mutex<Option<String>>,
     /// The decisions of the metadata leader.

@@ -22,7 +22,7 @@ use std::{
 
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use quorate_cluster_config::{GroupId, NodeId, PartitionId, ReplicaId};
-use quorate_log_engine::{OpenError, Shortage};
+use quorate_log_engine::{FailureKind, OpenError, Shortage};
 use quorate_raft::{
     Environment, MetadataReplica, PartitionReplica, RaftReplica, ReplicaOpenError, ReplicaPhase, ReplicaRecord,
     ReplicaRecords, Role, go_on_alone,
@@ -65,6 +65,7 @@ pub enum Slot {
 #[derive(Clone, Debug)]
 pub struct StartFailure {
     pub(crate) reason: String,
+    pub(crate) kind: FailureKind,
     /// True if the content of its log is suspect. Only a new replica can then replace it.
     pub(super) in_doubt: bool,
 }
@@ -73,13 +74,10 @@ impl From<&ReplicaOpenError> for StartFailure {
     fn from(error: &ReplicaOpenError) -> Self {
         // A log written by another build, or one that is temporarily unreadable, may still be intact.
         let in_doubt = match error {
-            ReplicaOpenError::Log(OpenError::Io { .. } | OpenError::Format { .. }) | ReplicaOpenError::Store(_) => {
-                false
-            }
-            ReplicaOpenError::Log(_) | ReplicaOpenError::Inconsistent { .. } => true,
-            ReplicaOpenError::Raft { .. } => false,
+            ReplicaOpenError::Log(OpenError::Io { .. }) | ReplicaOpenError::Store(_) => false,
+            _ => matches!(error.kind(), FailureKind::Corrupt | FailureKind::Missing | FailureKind::OtherOwner),
         };
-        Self { reason: error.to_string(), in_doubt }
+        Self { reason: error.to_string(), kind: error.kind(), in_doubt }
     }
 }
 
@@ -222,7 +220,7 @@ impl Replicas {
     pub(crate) async fn start(&self, record: &ReplicaRecord) -> Slot {
         let GroupId::Partition(partition) = record.group else {
             let reason = "it is not a replica of a partition".to_owned();
-            return Slot::Refused(StartFailure { reason, in_doubt: false });
+            return Slot::Refused(StartFailure { reason, kind: FailureKind::Other, in_doubt: false });
         };
         self.change(record.replica, |slots| slots.insert(record.replica, (partition, Slot::Starting)));
         self.note_log(record);
@@ -267,7 +265,11 @@ impl Replicas {
             }
             other => {
                 tracing::error!(%replica, ?other, "cannot read the creation record of a stopped replica");
-                let failure = StartFailure { reason: "its creation record cannot be read".to_owned(), in_doubt: false };
+                let failure = StartFailure {
+                    reason: "its creation record cannot be read".to_owned(),
+                    kind: FailureKind::Other,
+                    in_doubt: false,
+                };
                 self.set(replica, Slot::Refused(failure));
                 self.environment.space.postpone(replica, Shortage::Room);
             }
@@ -303,7 +305,7 @@ impl Replicas {
 
     /// Records why a replica that is assigned to this node is not running.
     pub(crate) fn refuse(&self, replica: ReplicaId, partition: PartitionId, reason: String) {
-        let refused = Slot::Refused(StartFailure { reason, in_doubt: false });
+        let refused = Slot::Refused(StartFailure { reason, kind: FailureKind::Other, in_doubt: false });
         self.change(replica, |slots| slots.insert(replica, (partition, refused)));
     }
 

@@ -95,7 +95,7 @@ fn status(replica: ReplicaId, partition: PartitionId, slot: &Slot) -> ReplicaSta
     };
     match slot {
         Slot::Starting => idle,
-        Slot::Refused(StartFailure { reason, in_doubt }) => {
+        Slot::Refused(StartFailure { reason, in_doubt, .. }) => {
             ReplicaStatus { role: ReplicaRole::Failed, failure: Some(reason.clone()), in_doubt: *in_doubt, ..idle }
         }
         Slot::Running(replica) => {

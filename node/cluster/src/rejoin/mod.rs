@@ -28,6 +28,8 @@ use crate::{
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(8);
 const PAUSE: Duration = Duration::from_secs(1);
+/// The time after which a node that gets no new identity reads its data again.
+const RECHECK_AFTER: Duration = Duration::from_secs(60);
 
 /// A node's record of its membership, from which it can rejoin. The methods block, which is harmless while the node serves nothing.
 #[derive(Debug)]
@@ -65,7 +67,7 @@ impl Rejoiner {
         self.0.save(&config.data_dir)
     }
 
-    /// Asks the other nodes for a new identity until they grant it.
+    /// Asks the other nodes for a new identity until they grant it, or until it is time to check whether the data is still corrupt.
     ///
     /// # Errors
     /// If the key of the node cannot be read, or the record cannot be written.
@@ -87,7 +89,8 @@ impl Rejoiner {
         addresses.extend(config.seeds.iter().chain(&config.join).cloned());
         addresses.remove(config.peer_advertised());
         let mut reported = String::new();
-        loop {
+        let began = tokio::time::Instant::now();
+        while began.elapsed() < RECHECK_AFTER {
             let mut why = String::new();
             for address in &addresses {
                 match ask_one(&dialer, address, build, request.clone()).await {
@@ -115,6 +118,7 @@ impl Rejoiner {
             }
             tokio::time::sleep(PAUSE).await;
         }
+        Ok(())
     }
 
     /// Sets the old files aside if the node has been admitted. Returns true if [`finish`](Self::finish) must follow.

@@ -8,7 +8,7 @@ use std::{
 };
 
 use quorate_cluster_config::{GroupId, ReplicaId};
-use quorate_log_engine::Shortage;
+use quorate_log_engine::{FailureKind, Shortage};
 use quorate_protocol::ReplicaRole;
 use quorate_raft::{ReplicaRecord, every};
 use tokio::time::Instant;
@@ -22,8 +22,6 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 const SHORTAGE_INTERVAL: Duration = Duration::from_secs(3);
 /// Stands for the journal among the attempts. No replica has this ID.
 const JOURNAL: ReplicaId = ReplicaId(0);
-/// The text of `EIO`.
-const IO_ERROR: &str = "(os error 5)";
 
 /// The times of the first and of the next attempt for each replica that has failed recently.
 #[derive(Default)]
@@ -64,7 +62,7 @@ async fn restart_failed(member: &Arc<Member>, attempts: &mut Attempts) {
     let (metadata, is_low) = (member.metadata.raft().status(), member.space.is_low());
     member.space.saw_stopped(member.replicas.out_of_space().len() as u64 + u64::from(metadata.storage_full));
     if !member.space.has_some()
-        || member.healing.probe_error.lock().as_deref().is_some_and(|error| Shortage::told_by(error).is_none())
+        || member.healing.probe_error.lock().as_ref().is_some_and(|error| error.kind.shortage().is_none())
     {
         return attempts.0.clear();
     }
@@ -95,7 +93,7 @@ async fn restart_failed(member: &Arc<Member>, attempts: &mut Attempts) {
         match slot {
             Some(Slot::Running(stopped)) => member.replicas.revive(stopped).await,
             // The disk works, but these files do not.
-            Some(Slot::Refused(failure)) if is_overdue && failure.reason.contains(IO_ERROR) => {
+            Some(Slot::Refused(failure)) if is_overdue && failure.kind == FailureKind::Device => {
                 member.replicas.doubt(replica, failure)
             }
             _ => _ = start(member, replica).await,
@@ -107,8 +105,12 @@ async fn restart_failed(member: &Arc<Member>, attempts: &mut Attempts) {
     }
     // A failed log that was set aside meanwhile would keep the journal out of use.
     let engine = member.replicas.environment().engine.clone();
+    let journal = member.journal.clone();
     if (has_failed || engine.stats().writers.journals_out_of_use > 0 && attempts.begin(JOURNAL).is_some())
-        && let Ok(Err(error)) = tokio::task::spawn_blocking(move || engine.replay_failed_logs()).await
+        && let Ok(Err(error)) = tokio::task::spawn_blocking(move || {
+            engine.replay_failed_logs().and(engine.replay_incomplete_logs(&journal))
+        })
+        .await
     {
         tracing::warn!(%error, "cannot replay the journal into a log whose sync has failed; retrying");
     }
@@ -118,7 +120,7 @@ async fn restart_failed(member: &Arc<Member>, attempts: &mut Attempts) {
 async fn restart_metadata(member: &Member) -> bool {
     let restarted = member.metadata.restart().await.unwrap_or_else(|error| {
         tracing::warn!(%error, "cannot restart the metadata replica; retrying");
-        if error.is_corruption() {
+        if error.kind() == FailureKind::Corrupt {
             member.stop_to_rejoin(&error);
         }
         false
