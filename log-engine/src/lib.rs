@@ -49,14 +49,14 @@ pub use inspect::{
     CheckpointSummary, Damage, FrameCounts, InspectOptions, InspectedFrame, Inspection, NextOpen, SegmentInspection,
     SegmentSpan, SegmentState, SideFile, Tail, inspect,
 };
-pub use journal::{JournalOptions, JournalRecovery, journal_is_needed, recover_journal};
+pub use journal::{JournalOptions, JournalRecovery, journal_exists, journal_is_needed, recover_journal};
 pub use log::{Log, LogOptions, ReadPlan, ReadStart, SegmentInfo};
 pub use read::{ColdRead, RecordTime, TimeLookup, TimeLookupStep, TimedRecord, record_timestamps};
 pub use recover::{Opened, RecoveredEntry, Recovery};
 pub use repair::{DamagedSegment, RepairError, RepairReport};
 pub use scrub::{ScrubOptions, ScrubReport};
 pub use shortage::Shortage;
-pub use vfs::{RealVfs, Vfs, VfsFile, create_directory};
+pub use vfs::{DirectoryId, PinnedDirectory, RealVfs, Vfs, VfsFile, create_directory};
 pub use write::{Completion, SYNC_TIME_BOUNDS_US, SyncTimes, WriterStats};
 
 use read::TailCache;

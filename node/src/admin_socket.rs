@@ -6,9 +6,12 @@ use std::{
     io,
     net::{Ipv4Addr, SocketAddr},
     os::unix::fs::PermissionsExt,
-    path::{Path, PathBuf},
+    path::Path,
+    sync::Arc,
 };
 
+use quorate_log_engine::PinnedDirectory;
+use quorate_node_cluster::data_dir::ADMIN_SOCKET;
 use quorate_node_cluster::net::{Listener, Stream};
 use quorate_protocol::SocketPath;
 use quorate_raft::BoxFuture;
@@ -21,16 +24,16 @@ const BACKLOG: u32 = 16;
 #[derive(Debug)]
 pub(crate) struct AdminSocket {
     listener: UnixListener,
-    path: PathBuf,
+    directory: Arc<PinnedDirectory>,
 }
 
-/// Listens on `path`, in a data directory that this process has locked. The node works without the socket, so a failure
+/// Listens in a data directory that this process has locked. The node works without the socket, so a failure
 /// is only logged.
-pub(crate) fn listen(path: &Path) -> Option<AdminSocket> {
-    match bind(path) {
-        Ok(listener) => Some(AdminSocket { listener, path: path.to_owned() }),
+pub(crate) fn listen(directory: Arc<PinnedDirectory>) -> Option<AdminSocket> {
+    match directory.check().and_then(|path| bind(&path.join(ADMIN_SOCKET))) {
+        Ok(listener) => Some(AdminSocket { listener, directory }),
         Err(error) => {
-            tracing::warn!(path = %path.display(), %error, "cannot create the admin socket");
+            tracing::warn!(path = %directory.path().join(ADMIN_SOCKET).display(), %error, "cannot create the admin socket");
             None
         }
     }
@@ -62,7 +65,7 @@ impl Listener for AdminSocket {
 impl Drop for AdminSocket {
     fn drop(&mut self) {
         // If this fails, the next start removes the file.
-        let _ = fs::remove_file(&self.path);
+        let _ = self.directory.check().and_then(|path| fs::remove_file(path.join(ADMIN_SOCKET)));
     }
 }
 
@@ -75,6 +78,10 @@ mod tests {
     };
 
     use super::*;
+
+    fn listen(path: &Path) -> Option<AdminSocket> {
+        super::listen(Arc::new(PinnedDirectory::open(path.parent()?).unwrap()))
+    }
 
     #[tokio::test]
     async fn only_the_owner_can_open_it_and_a_file_left_behind_is_no_obstacle() {

@@ -7,7 +7,7 @@ use quorate_node_cluster::{
     FormError,
     advice::{self, REPLACE_NODE},
     certificates::CertificatesError,
-    data_dir::DataDirError,
+    data_dir::{DataDirError, StampError},
     node_key::NodeKeyError,
 };
 use quorate_raft::{KvError, ReplicaOpenError};
@@ -70,6 +70,15 @@ pub enum NodeError {
     /// The settings name a bucket, but the build lacks the feature for it.
     #[error("this build does not support s3:// archives; build quorate-node with its feature s3, or use a directory")]
     WithoutS3,
+}
+
+impl From<StampError> for NodeError {
+    fn from(error: StampError) -> Self {
+        match error {
+            StampError::Store(error) => error.into(),
+            StampError::Directory(error) => error.into(),
+        }
+    }
 }
 
 impl NodeError {

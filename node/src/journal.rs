@@ -9,10 +9,13 @@ mod tests;
 
 use std::sync::Arc;
 
-use quorate_cluster_config::LogConfig;
+use quorate_cluster_config::{LogConfig, NodeConfig};
 use quorate_log_engine::{EngineOptions, JournalOptions, LogEngine, ScrubOptions, journal_is_needed, recover_journal};
-use quorate_node_cluster::data_dir::DataDir;
-use quorate_raft::{KvStore, ReplicaRecord, log_directory};
+use quorate_node_cluster::{
+    data_dir::{DataDir, Stamps},
+    identity::Identity,
+};
+use quorate_raft::{KvStore, ReplicaPhase, ReplicaRecord, log_directory};
 
 use crate::{error::NodeError, seams::Seams, store_format};
 
@@ -27,6 +30,41 @@ pub(crate) fn options(seams: &Seams, data_dir: &DataDir, metadata: &ReplicaRecor
         small_write_bytes: defaults.small_write_bytes.min(seams.journal_region_bytes / 64),
         ..defaults
     }
+}
+
+/// Returns the stamps of a data directory.
+pub(crate) fn stamps(
+    config: &NodeConfig,
+    journal: &JournalOptions,
+    store: &Arc<dyn KvStore>,
+    identity: &Identity,
+    metadata: &ReplicaRecord,
+) -> Stamps {
+    Stamps {
+        vfs: journal.vfs.clone(),
+        store: store.clone(),
+        root: config.data_dir.clone(),
+        cluster: identity.cluster,
+        node: identity.node,
+        metadata_log: journal.landmark.clone().filter(|_| metadata.phase == ReplicaPhase::Created),
+        uses_journal: config.log.journal,
+    }
+}
+
+/// Like [`start_engine`], but only if the directories belong together. Also advances their stamps. Blocks.
+pub(crate) fn start_verified(
+    config: &LogConfig,
+    journal: JournalOptions,
+    stamps: &Stamps,
+) -> Result<Arc<LogEngine>, NodeError> {
+    stamps.verify(store_format::has_journal(&stamps.store)?)?;
+    let engine = start_engine(config, journal, &stamps.store)?;
+    match stamps.advance() {
+        // A full node must start, so that its records can be read and trimmed.
+        Err(error) if error.is_full_disk() => tracing::warn!(%error, "cannot advance the stamps of the data directory"),
+        advanced => advanced?,
+    }
+    Ok(engine)
 }
 
 fn engine_options(config: &LogConfig, journal: Option<JournalOptions>) -> EngineOptions {

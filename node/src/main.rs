@@ -125,6 +125,8 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
     let runtime = runtime_builder(loaded.config.worker_threads).build()?;
     let seams = Seams { build: Build { commit: args::commit(), ..Build::default() }, ..Seams::default() };
     let data_dir = loaded.config.data_dir.clone();
+    // A directory that the node has yet to create is identified by its path.
+    let pinned = quorate_log_engine::PinnedDirectory::open(&data_dir).ok();
     let ended: Result<ExitCode, Box<dyn std::error::Error>> = runtime.block_on(async {
         let mut terminate = signal(SignalKind::terminate())?;
         let mut interrupt = signal(SignalKind::interrupt())?;
@@ -176,7 +178,10 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
     });
     if let Err(error) = &ended
         && matches!(error.downcast_ref::<NodeError>(), Some(NodeError::Form(FormError::Duplicate { .. })))
-        && let Err(error) = quorate_node_cluster::data_dir::DataDir::mark_as_copy(&data_dir)
+        && let Err(error) = pinned
+            .as_ref()
+            .map_or(Ok(&*data_dir), |pinned| pinned.check())
+            .and_then(quorate_node::DataDir::mark_as_copy)
     {
         tracing::warn!(%error, "cannot mark the data directory as a copy; make sure that this process is not restarted");
     }

@@ -10,7 +10,7 @@ use quorate_node_cluster::{
     Build, Cluster, Healing, PeerServer,
     certificates::Certificates,
     check_seeds,
-    data_dir::{DataDir, check_mounted},
+    data_dir::{DataDir, Stamps, check_mounted},
     disk_watch::WatchedStore,
     form,
     identity::{Formation, Identity},
@@ -43,7 +43,7 @@ pub struct Node {
     tasks: JoinSet<()>,
     /// The HTTP server, unless `http_listen` is off.
     web: Option<WebGuard>,
-    store: Arc<dyn KvStore>,
+    stamps: Stamps,
     engine: Arc<LogEngine>,
     _data_dir: Arc<DataDir>,
 }
@@ -83,19 +83,35 @@ impl Node {
         Box::pin(async move {
             extended.required_mount.as_deref().map(check_mounted).transpose()?;
             let data_dir = Arc::new(DataDir::open(&config.data_dir)?);
-            loop {
-                let mut attempt =
-                    Attempt { healing: Healing::new(extended.healing.clone()), tasks: JoinSet::new(), store: None };
-                let error = match Self::run(config.clone(), seams.clone(), data_dir.clone(), &mut attempt).await {
-                    Ok(node) => return Ok(node),
-                    Err(error) => error,
-                };
-                attempt.tasks.shutdown().await;
-                attempt.healing.abandon();
-                attempt.store.iter().for_each(|store| store.close());
-                rejoin::ask_if_corrupt(error, &config, &extended.healing, &seams, &data_dir).await?;
+            let pins = data_dir.pins().clone();
+            let seams = Seams { vfs: pins.vfs(seams.vfs), ..seams };
+            tokio::select! {
+                started = Self::start_or_rejoin(config, seams, extended, data_dir) => started,
+                replaced = pins.until_replaced() => Err(replaced.into()),
             }
         })
+    }
+
+    async fn start_or_rejoin(
+        config: NodeConfig,
+        seams: Seams,
+        extended: ExtendedConfig,
+        data_dir: Arc<DataDir>,
+    ) -> Result<Self, NodeError> {
+        loop {
+            let mut attempt =
+                Attempt { healing: Healing::new(extended.healing.clone()), tasks: JoinSet::new(), store: None };
+            let error = match Self::run(config.clone(), seams.clone(), data_dir.clone(), &mut attempt).await {
+                Ok(node) => return Ok(node),
+                Err(error) => error,
+            };
+            attempt.tasks.shutdown().await;
+            attempt.healing.abandon();
+            attempt.store.iter().for_each(|store| store.close());
+            // A replaced directory causes all kinds of errors.
+            data_dir.pins().check()?;
+            rejoin::ask_if_corrupt(error, &config, &extended.healing, &seams, &data_dir).await?;
+        }
     }
 
     async fn run(
@@ -113,7 +129,7 @@ impl Node {
             let listener = listen(&seams.net, &additional.listen, "--listeners").await?;
             client_listeners.push((ClientListener::Further(Arc::new(additional.clone())), listener));
         }
-        if let Some(socket) = admin_socket::listen(&data_dir.admin_socket()) {
+        if let Some(socket) = admin_socket::listen(data_dir.pins().root().clone()) {
             client_listeners.push((ClientListener::Owner, Box::new(socket)));
         }
         let http_listener = match &config.http_listen {
@@ -164,10 +180,15 @@ impl Node {
         };
         let record = metadata_record(&store, &identity)?;
         let journal = journal::options(&seams, &data_dir, &record);
-        let (log, options, engine_store) = (config.log.clone(), journal.clone(), store.clone());
-        let engine = tokio::task::spawn_blocking(move || journal::start_engine(&log, options, &engine_store))
-            .await
-            .unwrap_or_else(|error| Err(NodeError::Engine(error.into())))?;
+        let stamps = journal::stamps(&config, &journal, &store, &identity, &record);
+        let start = {
+            let log = config.log.clone();
+            let journal = journal.clone();
+            let stamps = stamps.clone();
+            move || journal::start_verified(&log, journal, &stamps)
+        };
+        let engine =
+            tokio::task::spawn_blocking(start).await.unwrap_or_else(|error| Err(NodeError::Engine(error.into())))?;
         let transport = Arc::new(transport(net, &identity, seams.build, cluster.directory().clone()));
         let environment =
             environment(&config, &seams, &data_dir, &store, identity.cluster, engine.clone(), transport.clone());
@@ -175,10 +196,10 @@ impl Node {
         let metadata = MetadataReplica::open(&environment, &record).await?;
         let member =
             cluster.become_member(identity, environment, journal, transport, metadata, broker.connections.slots());
-        start_all(tasks, &cluster, &member);
+        start_all(tasks, &cluster, &member, data_dir.pins());
         broker.start(tasks, &member);
         service_manager::status(format_args!("node {} of cluster {}", member.identity.node, member.identity.cluster));
-        Ok(Self { broker, tasks: std::mem::take(tasks), web, store, engine, _data_dir: data_dir })
+        Ok(Self { broker, tasks: std::mem::take(tasks), web, stamps, engine, _data_dir: data_dir })
     }
 
     /// Returns the identity of this node.
@@ -220,10 +241,14 @@ impl Node {
         let groups = member.replicas.all_running();
         futures::future::join_all(groups.iter().map(|group| group.raft().shutdown())).await;
         member.metadata.raft().shutdown().await;
-        let (engine, store) = (self.engine, self.store);
+        let engine = self.engine;
+        let stamps = self.stamps;
         let last = move || {
             let ticked = member.replicas.tick_all(&member.metadata);
-            journal::close(&engine, &store);
+            journal::close(&engine, &stamps.store);
+            if let Err(error) = stamps.advance() {
+                tracing::warn!(%error, "cannot advance the stamps of the data directory");
+            }
             ticked
         };
         let ticked = tokio::task::spawn_blocking(last).await;
@@ -250,8 +275,9 @@ async fn dialer(
     data_dir: &DataDir,
     store: &Arc<dyn KvStore>,
 ) -> Result<Dialer, NodeError> {
-    let (path, store) = (data_dir.node_key(), store.clone());
-    let open = move || Ok::<_, NodeError>(Keyring::open(node_key::open::<NodeError>(&path, &store)?, store)?);
+    let root = data_dir.pins().root().clone();
+    let store = store.clone();
+    let open = move || Ok::<_, NodeError>(Keyring::open(node_key::open::<NodeError>(&root, &store)?, store)?);
     let keyring =
         tokio::task::spawn_blocking(open).await.unwrap_or_else(|error| Err(KvError(error.to_string()).into()));
     let announcement = Announcement::new(config.peer_advertised().clone());

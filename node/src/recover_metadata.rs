@@ -102,7 +102,9 @@ fn run(
     accept_data_loss: bool,
 ) -> Result<MetadataRescue, RescueError> {
     let data_dir = DataDir::open(&config.data_dir)?;
+    let seams = &Seams { vfs: data_dir.pins().vfs(seams.vfs.clone()), ..seams.clone() };
     let store: Arc<dyn KvStore> = seams.store.open(&data_dir.store())?;
+    data_dir.pins().check()?;
     store_format::check(&store, Identity::is_saved(&store)?)?;
     store_format::check_level(&*store, seams.build.levels)?;
     let identity = Identity::load(&store)?;
@@ -110,7 +112,9 @@ fn run(
     // Do not start a new journal, so that a dry run makes no significant change to the stopped node.
     let log = LogConfig { journal: false, ..config.log.clone() };
     let record = metadata_record(&store, &identity)?;
-    let engine = journal::start_engine(&log, journal::options(seams, &data_dir, &record), &store)?;
+    let options = journal::options(seams, &data_dir, &record);
+    journal::stamps(config, &options, &store, &identity, &record).verify(store_format::has_journal(&store)?)?;
+    let engine = journal::start_engine(&log, options, &store)?;
     let environment =
         environment(config, seams, &data_dir, &store, identity.cluster, engine, Arc::new(OfflineTransport));
     if record.phase != ReplicaPhase::Created {

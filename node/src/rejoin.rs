@@ -26,7 +26,7 @@ pub(crate) async fn ask_if_corrupt(
     seams: &Seams,
     data_dir: &DataDir,
 ) -> Result<(), NodeError> {
-    let Ok(Some(mut rejoiner)) = Rejoiner::load(config) else { return Err(error) };
+    let Ok(Some(mut rejoiner)) = Rejoiner::load(data_dir) else { return Err(error) };
     let damage = match &error {
         NodeError::Store(error) if error.is_corruption() => error.to_string(),
         NodeError::Engine(error) if FailureKind::of(error) == FailureKind::Corrupt => error.to_string(),
@@ -64,18 +64,20 @@ pub(crate) fn open_store(
     seams: &Seams,
     data_dir: &DataDir,
 ) -> Result<Arc<dyn KvStore>, NodeError> {
-    let mut rejoiner = Rejoiner::load(config).map_err(failed(config))?;
+    let mut rejoiner = Rejoiner::load(data_dir).map_err(failed(config))?;
     let is_cleared = rejoiner
         .as_mut()
-        .map_or(Ok(false), |rejoiner| rejoiner.clear(config, data_dir, &*seams.vfs))
+        .map_or(Ok(false), |rejoiner| rejoiner.clear(data_dir, &*seams.vfs))
         .map_err(failed(config))?;
+    data_dir.pins().check()?;
     let store = seams.store.open(&data_dir.store())?;
+    data_dir.pins().check()?;
     let rows = store.scan(&[])?;
     if let Some(mut rejoiner) = rejoiner.filter(|_| is_cleared) {
         // A store that is not kept in the directory still has its rows.
         store.write(rows.into_iter().fold(KvBatch::default(), |batch, (key, _)| batch.delete(key)))?;
         store_format::check(&store, false)?;
-        rejoiner.finish(config, data_dir, &store).map_err(failed(config))?;
+        rejoiner.finish(data_dir, &store).map_err(failed(config))?;
     }
     Ok(store)
 }

@@ -34,6 +34,7 @@ mod unauthenticated;
 mod unresponsive;
 mod users;
 mod verify_lines;
+mod wrong_disk;
 
 use quorate_chaos_tests::harness::NodeKind;
 

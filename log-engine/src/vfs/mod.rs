@@ -1,8 +1,10 @@
 //! The file system abstraction, through which tests inject faults.
 
+mod pinned;
 mod real;
 mod reclaim;
 
+pub use pinned::{DirectoryId, PinnedDirectory};
 pub use real::{RealVfs, create_directory};
 pub(crate) use reclaim::TRUNCATION_STEP;
 
@@ -79,6 +81,11 @@ pub trait Vfs: Debug + Send + Sync {
 
     /// Returns true if a directory exists.
     fn directory_exists(&self, directory: &Path) -> bool;
+
+    /// Returns true if only the operating system interprets paths, so that any path to a file can stand for another.
+    fn is_native(&self) -> bool {
+        false
+    }
 }
 
 /// An open file. Positions and sizes are bytes.

@@ -103,7 +103,8 @@ impl Vfs for RealVfs {
         };
         match removed {
             Err(error) if matches!(error.kind(), io::ErrorKind::DirectoryNotEmpty | io::ErrorKind::ResourceBusy) => {
-                tracing::info!(directory = %directory.display(), "deleted a log, but kept its directory: it contains other files, or is a mount point");
+                let shown = directory.canonicalize().unwrap_or_else(|_| directory.to_owned());
+                tracing::info!(directory = %shown.display(), "deleted a log, but kept its directory: it contains other files, or is a mount point");
                 return self.sync_directory(directory);
             }
             removed => removed?,
@@ -118,6 +119,10 @@ impl Vfs for RealVfs {
 
     fn directory_exists(&self, directory: &Path) -> bool {
         directory.is_dir()
+    }
+
+    fn is_native(&self) -> bool {
+        true
     }
 }
 

@@ -3,23 +3,35 @@
 //!
 //! Each of the directories may be a mount point or a symbolic link. Entries with other names are ignored.
 
+mod pins;
+mod stamps;
+
 use std::{
     collections::BTreeSet,
     fs::{self, File, OpenOptions, Permissions},
     io,
     os::unix::fs::{MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
-use quorate_log_engine::{RealVfs, Vfs, create_directory};
+use quorate_log_engine::{PinnedDirectory, RealVfs, Vfs, create_directory};
 use quorate_raft::is_log_directory;
 use rustix::fs::{FlockOperation, flock};
 
+pub use self::{
+    pins::Pins,
+    stamps::{StampError, Stamps},
+};
 use crate::advice;
 
 pub(crate) const STORE: &str = "store";
 pub(crate) const REPLICAS: &str = "replicas";
 pub(crate) const JOURNAL: &str = "journal";
+/// The name of the socket that gives administrators access without a login.
+pub const ADMIN_SOCKET: &str = "admin.sock";
+const KEY_INDEX: &str = "key-index";
+pub(crate) const NODE_KEY: &str = "node.key";
 /// An empty file that marks the data as a copy of a running node's.
 const REJECTED_COPY: &str = "rejected-copy";
 /// The set-group-ID and sticky bits, which mark a directory that was prepared for sharing.
@@ -29,6 +41,7 @@ const SHARED: u32 = 0o3000;
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,
+    pins: Arc<Pins>,
     /// The locks are released when the files are closed, however the process exits.
     _locks: Vec<File>,
 }
@@ -102,23 +115,35 @@ impl DataDir {
     /// Syncs the path to the directory first: without it, a crash would lose everything that was synced in the directory.
     fn open_syncing(path: &Path, sync: &mut dyn FnMut(&Path) -> io::Result<()>) -> Result<Self, DataDirError> {
         let failed = |source| DataDirError::Io { path: path.to_owned(), source };
-        let lock_path = path.join("lock");
-        let is_new = !lock_path.exists();
         let parts = [STORE, REPLICAS, JOURNAL].map(|name| path.join(name));
         parts.iter().flat_map(|part| part.ancestors()).try_for_each(check_link)?;
         create_directory(&path.join(STORE), sync).map_err(failed)?;
-        if is_new && fs::metadata(path).is_ok_and(|found| found.mode() & SHARED == 0) {
+        // The locks are taken between two checks, so they are those of the pinned directories.
+        let pins = Arc::new(Pins::new(PinnedDirectory::open(path).map_err(failed)?));
+        pins.check()?;
+        let root = pins.root().stable_path();
+        let lock_path = root.join("lock");
+        if !lock_path.exists() && fs::metadata(root).is_ok_and(|found| found.mode() & SHARED == 0) {
             // Set only once, so that operators can change the mode. Some volumes do not allow changing it at all.
-            let _ = fs::set_permissions(path, Permissions::from_mode(0o700));
+            let _ = fs::set_permissions(root, Permissions::from_mode(0o700));
         }
         let lock = OpenOptions::new().create(true).truncate(false).write(true).open(lock_path).map_err(failed)?;
         match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => {
-                Ok(Self { path: path.to_owned(), _locks: lock_parts(&parts)?.into_iter().chain([lock]).collect() })
+                let locks = lock_parts(&parts)?.into_iter().chain([lock]).collect();
+                pins.check()?;
+                Ok(Self { path: path.to_owned(), pins, _locks: locks })
             }
             Err(rustix::io::Errno::WOULDBLOCK) => Err(DataDirError::InUse { path: path.to_owned() }),
             Err(error) => Err(failed(error.into())),
         }
+    }
+
+    /// Returns the open directories, through which the node must change its files.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pins(&self) -> &Arc<Pins> {
+        &self.pins
     }
 
     /// Returns the path of the key-value store.
@@ -130,13 +155,13 @@ impl DataDir {
     /// Returns the path of the key that identifies this node to its peers.
     #[must_use]
     pub fn node_key(&self) -> PathBuf {
-        self.path.join("node.key")
+        self.path.join(NODE_KEY)
     }
 
     /// Returns the path of the Unix socket that gives administrators access without a login.
     #[must_use]
     pub fn admin_socket(&self) -> PathBuf {
-        self.path.join("admin.sock")
+        self.path.join(ADMIN_SOCKET)
     }
 
     /// Returns true if the directory contains the log of any replica.
@@ -148,7 +173,7 @@ impl DataDir {
     /// Returns the path of the directory that contains the key indexes, which may not exist.
     #[must_use]
     pub fn key_indexes(&self) -> PathBuf {
-        self.path.join("key-index")
+        self.path.join(KEY_INDEX)
     }
 
     /// Returns the path of the journal, which may not exist.
@@ -183,6 +208,12 @@ pub fn check_mounted(path: &Path) -> Result<(), DataDirError> {
 fn remedy(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::NotConnected => "mount it, or correct required_mount",
+        io::ErrorKind::CrossesDevices => {
+            "a disk was mounted or unmounted, or a directory was moved; check the mounts, and start the node again"
+        }
+        io::ErrorKind::InvalidData => {
+            "nothing was changed; mount the disks with which this node last ran, or see \"The data directory\" in docs/operations/operating.md"
+        }
         io::ErrorKind::Unsupported => "use the build that wrote it",
         _ => "the data directory must be a directory that this user can write to",
     }

@@ -10,15 +10,20 @@ use std::{
     fs::{self, File, OpenOptions},
     io::{self, Write},
     os::unix::fs::OpenOptionsExt,
-    path::{Path, PathBuf},
+    path::PathBuf,
     sync::Arc,
 };
 
+use quorate_log_engine::PinnedDirectory;
 use quorate_protocol::tls::{CertificateProblem, NodeCertificate, PeerTls, TlsError};
 use quorate_raft::{FAMILY_NODE, KvBatch, KvError, KvStore};
 use rcgen::{CertificateParams, DistinguishedName, KeyPair};
 
-use crate::{advice, certificates::new_key, data_dir::sync_names};
+use crate::{
+    advice,
+    certificates::new_key,
+    data_dir::{NODE_KEY, sync_names},
+};
 
 pub(crate) const KNOWN: &[u8] = &[FAMILY_NODE, b'k'];
 const LABEL: &str = "PRIVATE KEY";
@@ -61,12 +66,16 @@ pub enum NodeKeyError {
 ///
 /// # Errors
 /// See [`NodeKeyError`]. Also fails if the store cannot be read or written.
-pub fn open<E: From<NodeKeyError> + From<KvError>>(path: &Path, store: &Arc<dyn KvStore>) -> Result<PeerTls, E> {
+pub fn open<E: From<NodeKeyError> + From<KvError>>(
+    directory: &PinnedDirectory,
+    store: &Arc<dyn KvStore>,
+) -> Result<PeerTls, E> {
+    let path = &directory.path().join(NODE_KEY);
     let known = store.get(KNOWN)?;
     let failed = |source| NodeKeyError::Io { path: path.to_owned(), source };
-    let text = match fs::read(path) {
+    let text = match fs::read(directory.check().map_err(failed)?.join(NODE_KEY)) {
         Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound && known.is_none() => make(path)?,
+        Err(error) if error.kind() == io::ErrorKind::NotFound && known.is_none() => make(directory)?,
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             return Err(NodeKeyError::Missing(path.to_owned()).into());
         }
@@ -87,10 +96,11 @@ fn remember(tls: &PeerTls, store: &Arc<dyn KvStore>) -> Result<(), KvError> {
 }
 
 /// Generates a key and saves it durably. Returns the contents of the file.
-fn make(path: &Path) -> Result<Vec<u8>, NodeKeyError> {
+fn make(directory: &PinnedDirectory) -> Result<Vec<u8>, NodeKeyError> {
     let key = new_key().map_err(|error| NodeKeyError::Make(error.to_string()))?;
     let text = pem::encode(&pem::Pem::new(LABEL, key.serialize_der())).into_bytes();
-    let failed = |source| NodeKeyError::Io { path: path.to_owned(), source };
+    let failed = |source| NodeKeyError::Io { path: directory.path().join(NODE_KEY), source };
+    let path = &directory.check().map_err(failed)?.join(NODE_KEY);
     // Write to a temporary name first, so that a crash cannot leave a partial key.
     let unfinished = path.with_extension("key.new");
     let write = || -> io::Result<()> {
@@ -120,14 +130,14 @@ fn read(text: &[u8]) -> Result<PeerTls, String> {
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
-    use std::os::unix::fs::PermissionsExt;
+    use std::{os::unix::fs::PermissionsExt, path::Path};
 
     use quorate_raft::MemoryStore;
 
     use super::*;
 
     fn open(path: &Path, store: &Arc<dyn KvStore>) -> Result<PeerTls, Box<dyn std::error::Error>> {
-        super::open(path, store)
+        super::open(&PinnedDirectory::open(path.parent().unwrap())?, store)
     }
 
     fn store() -> Arc<dyn KvStore> {
@@ -150,13 +160,13 @@ mod tests {
     #[test]
     fn a_key_that_is_missing_damaged_or_anothers_is_told_in_one_line_and_never_replaced() {
         let (directory, store) = (tempfile::tempdir().unwrap(), store());
-        let (path, other) = (directory.path().join("node.key"), directory.path().join("other.key"));
+        let path = directory.path().join("node.key");
         open(&path, &store).unwrap();
         let intact = fs::read(&path).unwrap();
         let message = || open(&path, &store).unwrap_err().to_string();
         fs::write(&path, &intact[..intact.len() / 2]).unwrap();
         assert!(message().contains("cannot be used as the key of this node"), "{}", message());
-        fs::write(&path, make(&other).unwrap()).unwrap();
+        make(&PinnedDirectory::open(directory.path()).unwrap()).unwrap();
         assert!(message().contains("is not the key that identifies"), "{}", message());
         fs::remove_file(&path).unwrap();
         assert!(message().contains("node.key is missing") && !message().contains('\n'), "{}", message());

@@ -13,6 +13,7 @@
 //! | `poll_peers` | every node | local health state; stops the node if it was removed or displaced |
 //! | `assess_fitness` | every node | its fitness; gives up its clients and leaderships while its storage does not work |
 //! | `keep_membership`, `report_set_aside` | every node | the file from which it can rejoin; a condition |
+//! | `watch_data_dir` | every node | stops the node if another directory has taken the place of one of its own |
 //! | `reconcile` | every node | creates, recovers and deletes its own replicas; initializes new Raft groups |
 //! | `delete_old_records` | every node | seals old segments; as leader: log start (*trim*), producers (*expiry*) |
 //! | `compact_partitions` | partition leaders | the records of compacted topics (*passes*) |
@@ -38,11 +39,13 @@ use crate::{
     Cluster, Member,
     bootstrap::{forming, initial_auth},
     certificate_renewal,
+    data_dir::Pins,
     healing::monitor::assess_fitness,
     leadership::{balance, elections},
     monitor::{clock_check, pings, polling},
     peer_keys::tls_migration,
     peer_search,
+    peers::Expulsion,
     planner::{mover, mutual_tls, plan, voters},
     registration,
     rejoin::{membership, set_aside},
@@ -50,7 +53,8 @@ use crate::{
 };
 
 /// Starts all background tasks of the cluster layer. They stop when `tasks` is shut down.
-pub fn start_all(tasks: &mut JoinSet<()>, cluster: &Arc<Cluster>, member: &Arc<Member>) {
+pub fn start_all(tasks: &mut JoinSet<()>, cluster: &Arc<Cluster>, member: &Arc<Member>, pins: &Arc<Pins>) {
+    tasks.spawn(watch_data_dir(member.clone(), pins.clone()));
     tasks.spawn(forming::begin_metadata_group(cluster.clone(), member.rpc.clone()));
     tasks.spawn(initial_auth::require_authentication(member.clone()));
     tasks.spawn(registration::keep_registered(member.clone()));
@@ -62,7 +66,7 @@ pub fn start_all(tasks: &mut JoinSet<()>, cluster: &Arc<Cluster>, member: &Arc<M
     tasks.spawn(polling::poll_peers(member.clone()));
     tasks.spawn(clock_check::compare_clocks(member.clone()));
     tasks.spawn(assess_fitness(member.clone()));
-    tasks.spawn(membership::keep_membership(member.clone()));
+    tasks.spawn(membership::keep_membership(member.clone(), pins.root().clone()));
     tasks.spawn(set_aside::report_set_aside(member.clone()));
     tasks.spawn(reconciler::reconcile(member.clone()));
     tasks.spawn(maintenance::delete_old_records(member.clone()));
@@ -83,4 +87,9 @@ pub fn start_all(tasks: &mut JoinSet<()>, cluster: &Arc<Cluster>, member: &Arc<M
     tasks.spawn(certificate_renewal::keep_certificate(member.clone()));
     tasks.spawn(certificate_renewal::keep_client_authorities(member.clone()));
     tasks.spawn(certificate_renewal::keep_authority(member.clone()));
+}
+
+async fn watch_data_dir(member: Arc<Member>, pins: Arc<Pins>) {
+    let error = pins.until_replaced().await;
+    member.directory.expel(Expulsion::NotUnderstood(error.to_string()));
 }

@@ -5,19 +5,20 @@
 //! While RocksDB rejects writes, they go to memory only, and reads check memory first. Each flush then tries to reopen
 //! RocksDB and to replay them. That writes new files, so nothing relies on the pages of a failed sync.
 
+mod directory;
 mod flushed;
 mod recent;
 
 use std::{
     fs::{self, File},
     io,
-    path::{Path, PathBuf},
+    path::Path,
 };
 
 use parking_lot::{Mutex, RwLock};
 use rocksdb::{DB, DBRecoveryMode, IteratorMode, Options, WriteBatch};
 
-use self::recent::Recent;
+use self::{directory::StoreDirectory, recent::Recent};
 use super::{KvBatch, KvError, KvStore};
 
 /// Maximum open files of RocksDB.
@@ -42,12 +43,13 @@ const TRIAL: &str = "room.trial";
 /// killing it tests the same guarantee.
 #[derive(Debug)]
 pub struct RocksStore {
-    directory: PathBuf,
     /// `None` only between two tries to reopen it.
     db: RwLock<Option<DB>>,
     recent: Mutex<Recent>,
     /// Held by the one flush that is under way.
     flushing: Mutex<()>,
+    /// Dropped last, because RocksDB uses its path while it closes.
+    directory: StoreDirectory,
 }
 
 impl From<rocksdb::Error> for KvError {
@@ -87,35 +89,36 @@ impl RocksStore {
     /// # Errors
     /// When the directory is in use by another process, damaged or not writable.
     pub fn open(directory: &Path) -> Result<Self, KvError> {
-        let db = RwLock::new(Some(open(directory, INFO_LOG_BYTES_MAX)?));
-        Ok(Self { directory: directory.to_owned(), db, recent: Mutex::default(), flushing: Mutex::default() })
+        let directory = StoreDirectory::open(directory)?;
+        let db = open(directory.path()?, INFO_LOG_BYTES_MAX).map_err(|error| directory.explain(error))?;
+        Ok(Self { directory, db: RwLock::new(Some(db)), recent: Mutex::default(), flushing: Mutex::default() })
     }
 
     fn with<T>(&self, use_it: impl FnOnce(&DB) -> Result<T, rocksdb::Error>) -> Result<T, KvError> {
         match &*self.db.read() {
-            Some(db) => Ok(use_it(db)?),
+            Some(db) => use_it(db).map_err(|error| self.directory.explain(error.into())),
             None => Err(self.recent.lock().reason()),
         }
     }
 
     /// Reopens RocksDB and writes the rows that it had rejected. Called with `flushing` held.
-    fn resume(&self) -> Result<(), KvError> {
-        // RocksDB would create an empty store where a failed volume has been unmounted.
-        let current = self.directory.join("CURRENT");
+    fn resume(&self, directory: &Path) -> Result<(), KvError> {
+        // RocksDB would create an empty store if the files are gone.
+        let current = directory.join("CURRENT");
         fs::metadata(&current).map_err(|error| KvError(format!("{}: {error}", current.display())))?;
         let is_open = self.db.read().is_some();
         if is_open {
-            check_for_room(&self.directory).map_err(|error| KvError(error.to_string()))?;
+            check_for_room(directory).map_err(|error| KvError(error.to_string()))?;
         }
         let mut db = self.db.write();
         // Close it first: it cannot be open twice.
         *db = None;
-        let opened = open(&self.directory, INFO_LOG_BYTES_MAX)?;
+        let opened = open(directory, INFO_LOG_BYTES_MAX)?;
         // From here on writes wait, so that none is missed.
         let mut recent = self.recent.lock();
         opened.write(writes(&recent.as_batch()))?;
         opened.flush_wal(true)?;
-        flushed::record(&self.directory, opened.latest_sequence_number());
+        flushed::record(directory, opened.latest_sequence_number());
         *db = Some(opened);
         recent.clear();
         tracing::info!("the key-value store is accepting writes again");
@@ -170,10 +173,11 @@ impl KvStore for RocksStore {
 
     fn flush(&self) -> Result<(), KvError> {
         let _one = self.flushing.lock();
+        let directory = self.directory.path()?;
         let mut recent = self.recent.lock();
         if recent.is_refused() {
             drop(recent);
-            return self.resume();
+            return self.resume(directory).map_err(|error| self.directory.explain(error));
         }
         if recent.is_empty() {
             // Nothing is left to write: another flush may have done it while this one waited.
@@ -183,7 +187,7 @@ impl KvStore for RocksStore {
         drop(recent);
         let flushed = self.with(|db| {
             let sequence = db.latest_sequence_number();
-            db.flush_wal(true).map(|()| flushed::record(&self.directory, sequence))
+            db.flush_wal(true).map(|()| flushed::record(directory, sequence))
         });
         let mut recent = self.recent.lock();
         if let Err(error) = &flushed {
@@ -198,6 +202,10 @@ impl Drop for RocksStore {
     fn drop(&mut self) {
         if let Err(error) = self.flush() {
             tracing::error!(%error, "failed to flush the key-value store at shutdown");
+        }
+        if self.directory.is_lost() {
+            // Closing would delete the files there that RocksDB does not know.
+            std::mem::forget(self.db.get_mut().take());
         }
     }
 }

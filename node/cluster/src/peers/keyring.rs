@@ -95,8 +95,8 @@ pub(super) mod tests {
 
     fn open(directory: &tempfile::TempDir, store: &Arc<MemoryStore>) -> Keyring {
         let store = store.mount();
-        let tls =
-            crate::node_key::open::<Box<dyn std::error::Error>>(&directory.path().join("node.key"), &store).unwrap();
+        let directory = quorate_log_engine::PinnedDirectory::open(directory.path()).unwrap();
+        let tls = crate::node_key::open::<Box<dyn std::error::Error>>(&directory, &store).unwrap();
         Keyring::open(tls, store).unwrap()
     }
 

@@ -13,6 +13,7 @@ use std::{
 };
 
 use quorate_cluster_config::{Address, ClusterId, NodeId};
+use quorate_log_engine::PinnedDirectory;
 use quorate_metadata::PeersRow;
 use quorate_record::crc32c;
 use serde::{Deserialize, Serialize};
@@ -88,7 +89,7 @@ impl Membership {
 }
 
 /// Keeps the file in sync with the metadata.
-pub(crate) async fn keep_membership(member: Arc<Member>) {
+pub(crate) async fn keep_membership(member: Arc<Member>, data_dir: Arc<PinnedDirectory>) {
     let (mut saved, mut applied, mut keys) = (None, member.metadata.applied_end(), member.keyring().changes());
     let Identity { cluster, node, .. } = member.identity;
     loop {
@@ -97,8 +98,9 @@ pub(crate) async fn keep_membership(member: Arc<Member>) {
         let peers = PeersRow::clone(&member.keyring().trusted());
         let current = Membership { cluster, node, others, peers, store_id: None, step: Step::Member };
         if saved.as_ref() != Some(&current) {
-            let (data_dir, new) = (member.config.data_dir.clone(), current.clone());
-            let save = move || Membership { store_id: store_id(&data_dir), ..new }.save(&data_dir);
+            let data_dir = data_dir.clone();
+            let new = current.clone();
+            let save = move || Membership { store_id: store_id(data_dir.stable_path()), ..new }.save(data_dir.check()?);
             if let Ok(Err(error)) = tokio::task::spawn_blocking(save).await {
                 tracing::warn!(%error, "cannot write the file {FILE} in the data directory; retrying");
                 tokio::time::sleep(RETRY_PAUSE).await;

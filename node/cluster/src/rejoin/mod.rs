@@ -40,8 +40,8 @@ impl Rejoiner {
     ///
     /// # Errors
     /// If the record cannot be read.
-    pub fn load(config: &NodeConfig) -> io::Result<Option<Self>> {
-        Ok(Membership::load(&config.data_dir)?.map(Self))
+    pub fn load(data_dir: &DataDir) -> io::Result<Option<Self>> {
+        Ok(Membership::load(data_dir.pins().root().check()?)?.map(Self))
     }
 
     /// Returns true if the other nodes can have a majority, and the node still has its key.
@@ -62,9 +62,9 @@ impl Rejoiner {
         self.0.store_id.is_some() && self.0.store_id == store_id(&config.data_dir)
     }
 
-    fn record(&mut self, config: &NodeConfig, step: Step) -> io::Result<()> {
+    fn record(&mut self, data_dir: &DataDir, step: Step) -> io::Result<()> {
         self.0.step = step;
-        self.0.save(&config.data_dir)
+        self.0.save(data_dir.pins().root().check()?)
     }
 
     /// Asks the other nodes for a new identity until they grant it, or until it is time to check whether the data is still corrupt.
@@ -80,7 +80,7 @@ impl Rejoiner {
         report_progress: fn(Arguments<'_>),
     ) -> io::Result<()> {
         let token = if let Step::Asking(token) = self.0.step { token } else { rand::random::<u128>().max(1) };
-        self.record(config, Step::Asking(token))?;
+        self.record(data_dir, Step::Asking(token))?;
         let keyring = Arc::new(self.keyring(data_dir, Arc::new(MemoryStore::default()).mount())?);
         let dialer = Dialer { net, keyring, announcement: Announcement::new(config.peer_advertised().clone()) };
         let join = Join { token, place: own_place(config), levels: build.levels };
@@ -97,7 +97,7 @@ impl Rejoiner {
                     Ok((Joined { cluster, node, metadata_replica, nodes }, peers)) => {
                         self.0.peers = self.0.peers.updated(&peers).unwrap_or(peers);
                         return self.record(
-                            config,
+                            data_dir,
                             Step::Admitted(Identity { cluster, node, metadata_replica, origin: Origin::Joined(nodes) }),
                         );
                     }
@@ -125,11 +125,11 @@ impl Rejoiner {
     ///
     /// # Errors
     /// If the file system fails.
-    pub fn clear(&mut self, config: &NodeConfig, data_dir: &DataDir, vfs: &dyn Vfs) -> io::Result<bool> {
+    pub fn clear(&mut self, data_dir: &DataDir, vfs: &dyn Vfs) -> io::Result<bool> {
         if let Step::Admitted(identity) = self.0.step.clone() {
             set_aside::rename_all(data_dir, vfs, self.0.node)?;
             tracing::warn!(old = %self.0.node, new = %identity.node, "set the corrupt data aside; this node continues under a new ID");
-            self.record(config, Step::Cleared(identity))?;
+            self.record(data_dir, Step::Cleared(identity))?;
         }
         Ok(matches!(self.0.step, Step::Cleared(_)))
     }
@@ -138,17 +138,17 @@ impl Rejoiner {
     ///
     /// # Errors
     /// If the store or the file system fails.
-    pub fn finish(&mut self, config: &NodeConfig, data_dir: &DataDir, store: &Arc<dyn KvStore>) -> io::Result<()> {
+    pub fn finish(&mut self, data_dir: &DataDir, store: &Arc<dyn KvStore>) -> io::Result<()> {
         let Step::Cleared(identity) = self.0.step.clone() else { return Ok(()) };
         self.keyring(data_dir, store.clone())?;
         identity.save(store).map_err(io::Error::other)?;
         self.0.node = identity.node;
-        self.record(config, Step::Member)
+        self.record(data_dir, Step::Member)
     }
 
     /// Saves the key of the node and those of its peers in a store.
     fn keyring(&self, data_dir: &DataDir, store: Arc<dyn KvStore>) -> io::Result<Keyring> {
-        let tls = node_key::open::<Box<dyn std::error::Error + Send + Sync>>(&data_dir.node_key(), &store);
+        let tls = node_key::open::<Box<dyn std::error::Error + Send + Sync>>(data_dir.pins().root(), &store);
         let keyring = Keyring::open(tls.map_err(io::Error::other)?, store).map_err(io::Error::other)?;
         keyring.begin(&self.0.peers).map_err(io::Error::other)?;
         Ok(keyring)

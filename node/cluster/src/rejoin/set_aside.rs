@@ -16,6 +16,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Renames the journal, the store and the logs of node `old`. It can be repeated after a crash. Blocks.
 pub(super) fn rename_all(data_dir: &DataDir, vfs: &dyn Vfs, old: NodeId) -> io::Result<()> {
+    let real = data_dir.pins().vfs(Arc::new(RealVfs));
     let rename = |vfs: &dyn Vfs, directory: &Path, is_ours: &dyn Fn(&str) -> bool| {
         if !vfs.directory_exists(directory) {
             return Ok(());
@@ -26,9 +27,9 @@ pub(super) fn rename_all(data_dir: &DataDir, vfs: &dyn Vfs, old: NodeId) -> io::
         vfs.sync_directory(directory)
     };
     rename(vfs, &data_dir.journal(), &|name| ["current", "refused"].contains(&name) || name.contains(".journal"))?;
-    rename(&RealVfs, &data_dir.store(), &|name| data_dir.store().join(name).is_file())?;
+    rename(&*real, &data_dir.store(), &|name| data_dir.store().join(name).is_file())?;
     // A `Vfs` need not rename directories. No log of the new node has the name of an old one.
-    rename(&RealVfs, &data_dir.replicas(), &is_log_directory)
+    rename(&*real, &data_dir.replicas(), &is_log_directory)
 }
 
 /// Returns true if the data directory has such files. Blocks.

@@ -1,0 +1,233 @@
+//! The proof that `journal/` and `replicas/` belong to the key-value store, and are as recent as it is.
+//!
+//! Each has a *stamp*: an empty file whose name has the cluster, the node and a generation. The generation advances at every startup
+//! and clean shutdown, so a disk that has missed one of them is recognized, and so is a store that has.
+//!
+//! ```text
+//! journal/CLUSTER-NODE-GENERATION.journal-stamp
+//! replicas/.CLUSTER-NODE-GENERATION.stamp
+//! key 'n' 's' ('j' or 'r')   value: the lowest and the highest generation that the stamp may have, u64 big-endian each
+//! ```
+//! A directory with data but without a stamp is accepted: an earlier release has written it, or an operator has deleted the stamp.
+
+#[cfg(test)]
+mod tests;
+
+use std::{
+    io::{self, ErrorKind},
+    ops::RangeInclusive,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use quorate_cluster_config::{ClusterId, NodeId};
+use quorate_log_engine::{Shortage, Vfs, journal_exists, journal_is_needed};
+use quorate_raft::{FAMILY_NODE, KvBatch, KvError, KvStore};
+
+use super::{DataDirError, JOURNAL, REPLICAS};
+
+/// A subdirectory that has a stamp.
+#[derive(Debug, PartialEq, Eq)]
+struct Part {
+    directory: &'static str,
+    key: [u8; 3],
+    prefix: &'static str,
+    suffix: &'static str,
+}
+
+/// A rejoin sets this stamp aside with the journal files, in earlier releases too.
+const OF_JOURNAL: Part =
+    Part { directory: JOURNAL, key: [FAMILY_NODE, b's', b'j'], prefix: "", suffix: ".journal-stamp" };
+/// This stamp is hidden, so that `replicas/*` matches only logs.
+const OF_REPLICAS: Part = Part { directory: REPLICAS, key: [FAMILY_NODE, b's', b'r'], prefix: ".", suffix: ".stamp" };
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Stamp {
+    cluster: ClusterId,
+    node: NodeId,
+    generation: u64,
+}
+
+impl Part {
+    fn name(&self, stamp: Stamp) -> String {
+        format!("{}{:032x}-{}-{}{}", self.prefix, stamp.cluster.0, stamp.node.0, stamp.generation, self.suffix)
+    }
+
+    fn parse(&self, name: &str) -> Option<Stamp> {
+        let mut fields = name.strip_prefix(self.prefix)?.strip_suffix(self.suffix)?.split('-');
+        let stamp = Stamp {
+            cluster: ClusterId(u128::from_str_radix(fields.next()?, 16).ok()?),
+            node: NodeId(fields.next()?.parse().ok()?),
+            generation: fields.next()?.parse().ok()?,
+        };
+        (self.name(stamp) == name).then_some(stamp)
+    }
+}
+
+/// An error of [`Stamps`].
+#[derive(Debug, thiserror::Error)]
+pub enum StampError {
+    /// The key-value store has failed.
+    #[error(transparent)]
+    Store(#[from] KvError),
+    /// A directory cannot be used, or does not belong to the store.
+    #[error(transparent)]
+    Directory(#[from] DataDirError),
+}
+
+impl StampError {
+    /// Returns true if the cause is a lack of disk space.
+    #[must_use]
+    pub fn is_full_disk(&self) -> bool {
+        match self {
+            Self::Store(error) => error.shortage() == Some(Shortage::Room),
+            Self::Directory(DataDirError::Io { source, .. }) => Shortage::of(source) == Some(Shortage::Room),
+            Self::Directory(_) => false,
+        }
+    }
+}
+
+/// The stamps of one node. All methods block.
+#[derive(Clone, Debug)]
+pub struct Stamps {
+    /// The file system of the journal and the logs.
+    pub vfs: Arc<dyn Vfs>,
+    /// The key-value store.
+    pub store: Arc<dyn KvStore>,
+    /// The data directory.
+    pub root: PathBuf,
+    /// The cluster that the store names.
+    pub cluster: ClusterId,
+    /// The node that the store names.
+    pub node: NodeId,
+    /// The directory of the metadata log, if the store says that it exists.
+    pub metadata_log: Option<PathBuf>,
+    /// True if the node writes a journal in this run.
+    pub uses_journal: bool,
+}
+
+impl Stamps {
+    /// Checks the directories, and changes nothing. `journal_was_active` is true unless the store has recorded a clean shutdown.
+    ///
+    /// # Errors
+    /// If one belongs to another node, is older or newer than the store, or is an empty mount point.
+    pub fn verify(&self, journal_was_active: bool) -> Result<(), StampError> {
+        self.verify_part(&OF_REPLICAS)?;
+        let journal = self.root.join(JOURNAL);
+        if journal_was_active || journal_is_needed(&*self.vfs, &journal) {
+            return self.verify_part(&OF_JOURNAL);
+        }
+        if !self.uses_journal || !self.vfs.directory_exists(&journal) {
+            return Ok(());
+        }
+        let generation = *self.generations(&OF_JOURNAL)?.start();
+        if generation > 0 && self.find(&OF_JOURNAL)?.is_empty() && !journal_exists(&*self.vfs, &journal) {
+            let stamp = OF_JOURNAL.name(self.own(generation));
+            return Err(mismatch(
+                &journal,
+                format!(
+                    "it held the journal, but is empty: is its disk mounted? If this is a new disk, create the empty file {stamp} on it"
+                ),
+            ));
+        }
+        self.verify_part(&OF_JOURNAL)
+    }
+
+    fn verify_part(&self, part: &Part) -> Result<(), StampError> {
+        let expected = self.generations(part)?;
+        for found in self.find(part)? {
+            let what = if found != self.own(found.generation) {
+                // A new node starts only without logs, but deleting those may have left the hidden stamp.
+                if *part == OF_REPLICAS && *expected.start() == 0 {
+                    continue;
+                }
+                format!(
+                    "it belongs to cluster {} and node {}, but store/ to cluster {} and node {}",
+                    found.cluster, found.node, self.cluster, self.node
+                )
+            } else if found.generation < *expected.start() {
+                "it is older than store/, so this node has run with another directory in its place".to_owned()
+            } else if found.generation > *expected.end() {
+                "it is newer than store/, so this node has run with another store".to_owned()
+            } else {
+                continue;
+            };
+            return Err(mismatch(&self.root.join(part.directory), format!("{what} (stamp {})", part.name(found))));
+        }
+        Ok(())
+    }
+
+    /// Advances the generation of verified directories. A crash at any point leaves stamps that [`verify`](Self::verify) accepts.
+    ///
+    /// # Errors
+    /// If the store or the file system fails.
+    pub fn advance(&self) -> Result<(), StampError> {
+        // The startup is about to fail. A stamp on the empty mount point would make the real disk look old.
+        if self.metadata_log.as_ref().is_some_and(|log| !self.vfs.directory_exists(log)) {
+            return Ok(());
+        }
+        let mut steps = Vec::new();
+        for part in [&OF_REPLICAS].into_iter().chain(self.uses_journal.then_some(&OF_JOURNAL)) {
+            let known = self.generations(part)?;
+            steps.push((part, *known.start()..=known.end().saturating_add(1)));
+        }
+        self.save(&steps)?;
+        for (part, generations) in &mut steps {
+            let next = *generations.end();
+            self.write(part, self.own(next))?;
+            *generations = next..=next;
+        }
+        Ok(self.save(&steps)?)
+    }
+
+    fn own(&self, generation: u64) -> Stamp {
+        Stamp { cluster: self.cluster, node: self.node, generation }
+    }
+
+    fn find(&self, part: &Part) -> Result<Vec<Stamp>, DataDirError> {
+        let path = self.root.join(part.directory);
+        match self.vfs.list(&path) {
+            Ok(names) => Ok(names.iter().filter_map(|name| part.parse(name)).collect()),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+            Err(source) => Err(DataDirError::Io { path, source }),
+        }
+    }
+
+    fn write(&self, part: &Part, stamp: Stamp) -> Result<(), DataDirError> {
+        let directory = self.root.join(part.directory);
+        let path_of = |stamp| directory.join(part.name(stamp));
+        let found = self.find(part)?;
+        let replace = || {
+            if found.is_empty() {
+                self.vfs.create_directory(&directory)?;
+                self.vfs.create(&path_of(stamp))?.sync_data()?;
+            }
+            found.iter().try_for_each(|old| self.vfs.rename(&path_of(*old), &path_of(stamp)))?;
+            self.vfs.sync_directory(&directory)
+        };
+        replace().map_err(|source| DataDirError::Io { path: directory.clone(), source })
+    }
+
+    /// Generation 0 stands for no stamp.
+    fn generations(&self, part: &Part) -> Result<RangeInclusive<u64>, KvError> {
+        let Some(value) = self.store.get(&part.key)? else { return Ok(0..=0) };
+        match value.as_chunks() {
+            ([lowest, highest], []) => Ok(u64::from_be_bytes(*lowest)..=u64::from_be_bytes(*highest)),
+            _ => Err(KvError(format!("the generation of {}/ is malformed", part.directory))),
+        }
+    }
+
+    fn save(&self, rows: &[(&Part, RangeInclusive<u64>)]) -> Result<(), KvError> {
+        let mut batch = KvBatch::default();
+        for (part, generations) in rows {
+            batch = batch
+                .put(part.key.to_vec(), [generations.start().to_be_bytes(), generations.end().to_be_bytes()].concat());
+        }
+        self.store.write(batch)?;
+        self.store.flush()
+    }
+}
+
+fn mismatch(directory: &Path, what: String) -> StampError {
+    DataDirError::Io { path: directory.to_owned(), source: io::Error::new(ErrorKind::InvalidData, what) }.into()
+}
