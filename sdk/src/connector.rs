@@ -12,8 +12,8 @@ use std::{
 use futures::future::BoxFuture;
 use quorate_cluster_config::Address;
 use quorate_protocol::{
-    ApiError, ErrorCode, HandshakeError, Tls, connect_client, connect_client_as, connect_tcp, scram::ScramError,
-    tls::TlsClient,
+    ApiError, ErrorCode, HandshakeError, LOOKUP_TIMEOUT, Tls, await_addresses, connect_client, connect_client_as,
+    connect_tcp, scram::ScramError, tls::TlsClient,
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite},
@@ -101,6 +101,12 @@ impl Connector {
 
     /// Connects, performs the handshake and logs in.
     pub(crate) async fn connect(&self, address: &Address, deadline: Instant) -> Result<Open, CallFailure> {
+        if self.socket.is_none() && self.dialer.is_none() {
+            let limit = LOOKUP_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
+            await_addresses(address, limit)
+                .await
+                .map_err(|error| CallFailure::Unreachable(format!("{address}: {error}")))?;
+        }
         let now = Instant::now();
         let is_secured = self.tls.is_some() || self.login.is_some() || self.dialer.is_some();
         let wait_max = CONNECT_TIMEOUT + if is_secured { SECURITY_TIMEOUT } else { Duration::ZERO };

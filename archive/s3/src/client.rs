@@ -24,10 +24,12 @@ use object_store::{
 use parking_lot::Mutex;
 use quorate_archive::OBJECT_BYTES_MAX;
 use quorate_cluster_config::Address;
-use quorate_protocol::tls::{Tls, TlsClient};
+use quorate_protocol::{
+    ConnectAttempt, connect_tcp,
+    tls::{Tls, TlsClient},
+};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
-    net::TcpStream,
     task::JoinSet,
     time::{Instant, timeout},
 };
@@ -74,8 +76,10 @@ impl Client {
         if let Some(connection) = self.reuse().await {
             return Ok(connection);
         }
-        let stream = TcpStream::connect(address.to_string()).await;
-        let stream = stream.map_err(|why| error::unreachable(ErrorKind::ConnectionRefused, address, why))?;
+        let stream = connect_tcp(address, CONNECT_TIMEOUT).await.map_err(|why| match why.kind() {
+            ErrorKind::TimedOut => error::unreachable(ErrorKind::TimedOut, address, why),
+            _ => error::unreachable(ErrorKind::ConnectionRefused, address, why),
+        })?;
         stream.set_nodelay(true).map_err(|why| error::broken(address, &why))?;
         let progress = Progress::default();
         let stream = Watched(stream, progress.clone());
@@ -105,6 +109,7 @@ impl Client {
         request.headers_mut().entry(HOST).or_insert(host.map_err(io::Error::other)?);
         *request.uri_mut() = uri.path_and_query().cloned().map(Uri::from).unwrap_or_default();
 
+        let attempt = ConnectAttempt::begin(&address);
         let connection = timeout(CONNECT_TIMEOUT, self.connection(&address, is_plain)).await;
         let mut connection =
             connection.map_err(|_| error::unreachable(ErrorKind::TimedOut, &address, "timed out"))??;
@@ -129,6 +134,7 @@ impl Client {
         let response = response.map_err(|why| {
             if why.is::<LengthLimitError>() { io::Error::other(why) } else { error::broken(&address, &*why) }
         })?;
+        attempt.succeed();
         self.timeouts.reset(uri.path());
         // A server may reject an upload without reading all of it.
         if response.status().is_success() || !has_body {

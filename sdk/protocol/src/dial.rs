@@ -8,9 +8,11 @@ use std::{io, net::SocketAddr, time::Duration};
 use futures::{StreamExt, stream::FuturesUnordered};
 use quorate_cluster_config::Address;
 use tokio::{
-    net::{TcpStream, lookup_host},
+    net::TcpStream,
     time::{Instant, sleep_until, timeout},
 };
+
+use crate::names::{Name, resolve};
 
 /// The delay before the next address is tried in parallel.
 const HEAD_START_MAX: Duration = Duration::from_millis(250);
@@ -18,13 +20,17 @@ const HEAD_START_MAX: Duration = Duration::from_millis(250);
 /// parallel attempts.
 const HEAD_START_MIN: Duration = Duration::from_millis(10);
 
-/// Connects to the first address of a host that responds. `limit` includes name resolution.
+/// Connects to the first address of a host that responds. `limit` includes name resolution. If that is slow or fails, the addresses
+/// of the last successful lookup are used.
 ///
 /// # Errors
 /// Fails if the name cannot be resolved, all addresses refuse the connection, or the timeout expires.
 pub async fn connect_tcp(address: &Address, limit: Duration) -> io::Result<TcpStream> {
-    let resolved = async { Ok(lookup_host((address.host(), address.port())).await?.collect()) };
-    connect_first(resolved, TcpStream::connect, limit).await
+    let stream = connect_first(resolve(address, limit), TcpStream::connect, limit).await?;
+    if let Some(name) = Name::of(address) {
+        name.note_connection(stream.peer_addr()?);
+    }
+    Ok(stream)
 }
 
 /// [`connect_tcp`] with any resolver and any way to connect.
@@ -35,7 +41,7 @@ async fn connect_first<S, F: Future<Output = io::Result<S>>>(
 ) -> io::Result<S> {
     let until = Instant::now() + limit;
     let connected = async {
-        let addresses = interleaved(resolved.await?);
+        let addresses = resolved.await?;
         let left = until.saturating_duration_since(Instant::now());
         let in_time = left / (2 * u32::try_from(addresses.len()).unwrap_or(u32::MAX)).max(1);
         let head_start = in_time.clamp(HEAD_START_MIN, HEAD_START_MAX);
@@ -65,21 +71,6 @@ async fn connect_first<S, F: Future<Output = io::Result<S>>>(
     timeout(limit, connected).await.map_err(late)?
 }
 
-/// Keeps the resolver's order of preference, but alternates between IPv6 and IPv4, because often one of them does not
-/// work at all.
-fn interleaved(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
-    let first_is_v6 = addresses.first().is_some_and(SocketAddr::is_ipv6);
-    let (preferred, others): (Vec<_>, Vec<_>) =
-        addresses.into_iter().partition(|address| address.is_ipv6() == first_is_v6);
-    let (mut preferred, mut others) = (preferred.into_iter(), others.into_iter());
-    let mut ordered = Vec::with_capacity(preferred.len() + others.len());
-    while preferred.len() + others.len() > 0 {
-        ordered.extend(preferred.next());
-        ordered.extend(others.next());
-    }
-    ordered
-}
-
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
@@ -97,15 +88,6 @@ mod tests {
 
     fn addresses(text: &str) -> Vec<SocketAddr> {
         text.split(' ').map(|address| address.parse().unwrap()).collect()
-    }
-
-    #[test]
-    fn families_take_turns_and_the_order_within_each_stays() {
-        let found = addresses("[::1]:1 [::2]:1 [::3]:1 1.1.1.1:1 2.2.2.2:1");
-        assert_eq!(interleaved(found), addresses("[::1]:1 1.1.1.1:1 [::2]:1 2.2.2.2:1 [::3]:1"));
-        let found = addresses("1.1.1.1:1 2.2.2.2:1 [::1]:1");
-        assert_eq!(interleaved(found), addresses("1.1.1.1:1 [::1]:1 2.2.2.2:1"));
-        assert_eq!(interleaved(Vec::new()), []);
     }
 
     /// Connects with simulated responses. Returns the outcome, and when each address was tried.

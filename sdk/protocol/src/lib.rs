@@ -22,6 +22,7 @@ mod key_streams;
 mod login;
 mod membership;
 mod moves;
+mod names;
 mod pace;
 mod payload;
 mod produce;
@@ -73,6 +74,7 @@ pub use key_streams::{ConditionalProduce, KEY_STREAMS_SINCE, KeyIndexInfo, KeyRe
 pub use login::{LOGIN_HASH, connect_client_as, receive_login_message, send_login_message};
 pub use membership::{AddNodeRequest, Departure, RemoveNodeRequest};
 pub use moves::{LeavingInfo, MoveInfo, MoveState, TasksResponse};
+pub use names::{ConnectAttempt, LOOKUP_TIMEOUT, await_addresses};
 pub use pace::Pace;
 pub use payload::{Carrier, Payload};
 pub use produce::{APPEND_TIMES_SINCE, ProduceRequest, ProduceResponse, ReleaseRequest};

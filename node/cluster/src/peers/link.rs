@@ -3,6 +3,7 @@
 use std::{io, sync::Arc};
 
 use quorate_cluster_config::{Address, NodeId};
+use quorate_protocol::ConnectAttempt;
 use tokio::time::timeout;
 
 use super::{
@@ -44,10 +45,11 @@ pub async fn connect(
 ) -> Result<(PeerLink, Greeting), ConnectError> {
     let modes = connect_modes(&dialer.keyring.trusted(), to);
     let mut last = HandshakeError::NoKey;
+    let attempt = ConnectAttempt::begin(address);
     for mode in modes {
         match dialer.dial(address, mode, us, to, purpose).await {
             Err(error) if error.source.allows_fallback(mode) => last = error.source,
-            connected => return connected,
+            connected => return connected.inspect(|(_, them)| settle(attempt, *them)),
         }
     }
     Err(ConnectError { address: address.clone(), source: last })
@@ -60,7 +62,11 @@ pub(crate) async fn connect_with_tls(
     us: Greeting,
     purpose: Purpose,
 ) -> Result<(PeerLink, Greeting), ConnectError> {
-    dialer.dial(address, ConnectMode::Tls(Expected::Any), us, None, purpose).await
+    let attempt = ConnectAttempt::begin(address);
+    dialer
+        .dial(address, ConnectMode::Tls(Expected::Any), us, None, purpose)
+        .await
+        .inspect(|(_, them)| settle(attempt, *them))
 }
 
 /// Connects to a node with TLS, if its key is known.
@@ -74,6 +80,13 @@ pub(super) async fn connect_by_key(
     let key = dialer.keyring.trusted().keys.get(&to).copied();
     let key = key.ok_or_else(|| ConnectError { address: address.clone(), source: HandshakeError::NoKey })?;
     dialer.dial(address, ConnectMode::Tls(Expected::Key(key)), us, Some(to), purpose).await
+}
+
+/// Keeps using an address only if a member of a cluster is there. The name of a whole cluster may also lead a joining node to itself.
+fn settle(attempt: ConnectAttempt, them: Greeting) {
+    if them.node.is_some() {
+        attempt.succeed();
+    }
 }
 
 impl Dialer {
