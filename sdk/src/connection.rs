@@ -16,8 +16,9 @@ use quorate_cluster_config::{
     limits::{CLIENT_FRAME_BYTES_MAX, REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX},
 };
 use quorate_protocol::{
-    ApiError, COMPACTION_SINCE, ErrorCode, FetchRequest, InTransaction, Isolation, MessageTransport, ParkedFetch,
-    ProduceRequest, ProduceResponse, QuorateApiClient, SparseFetchResponse, TRANSACTIONS_SINCE,
+    ApiError, COMPACTION_SINCE, ErrorCode, FetchRequest, IDENTITY_SINCE, InTransaction, Isolation, MessageTransport,
+    NodeIdentity, ParkedFetch, ProduceRequest, ProduceResponse, QuorateApiClient, SparseFetchResponse,
+    TRANSACTIONS_SINCE,
 };
 use tarpc::{
     client::{self, RpcError},
@@ -174,6 +175,20 @@ impl Connection {
         });
         let api = NodeApi { calls: new.client, version };
         Ok(Self { address: address.clone(), api, health, parking: Arc::default() })
+    }
+
+    /// Asks which node this is. A failure means that no request of the caller was sent.
+    pub(crate) async fn identify(&self, deadline: Instant) -> Result<NodeIdentity, CallFailure> {
+        let ask = |api: NodeApi, context| async move {
+            match api.version {
+                IDENTITY_SINCE.. => api.identity(context).await,
+                _ => Ok(api.cluster_info(context).await?.map(NodeIdentity::from)),
+            }
+        };
+        self.call(deadline, ask).await.map_err(|failure| match failure.may_have_effects() {
+            true => CallFailure::Unreachable(failure.reason().to_owned()),
+            false => failure,
+        })
     }
 
     /// Returns true if calls on it can still succeed.

@@ -99,6 +99,11 @@ impl Connector {
         ))
     }
 
+    /// Returns where the connections for an address go, for messages.
+    pub(crate) fn describe(&self, address: &Address) -> String {
+        self.socket.as_ref().map_or_else(|| address.to_string(), |path| path.display().to_string())
+    }
+
     /// Connects, performs the handshake and logs in.
     pub(crate) async fn connect(&self, address: &Address, deadline: Instant) -> Result<Open, CallFailure> {
         if self.socket.is_none() && self.dialer.is_none() {
@@ -114,10 +119,7 @@ impl Connector {
         let connected = timeout_at((now + limit).into(), self.connect_within(address, limit)).await;
         connected.unwrap_or_else(|_| Err(transport_error(format!("no connection within {limit:.1?}")))).map_err(
             |failed| {
-                let place = match &self.socket {
-                    None => address.to_string(),
-                    Some(path) => path.display().to_string(),
-                };
+                let place = self.describe(address);
                 match failed {
                     Failed::Transport(reason) => CallFailure::Unreachable(format!("{place}: {reason}")),
                     Failed::Handshake(error) if is_final(&error) => {

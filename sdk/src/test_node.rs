@@ -4,10 +4,12 @@
 use std::net::Ipv4Addr;
 
 use futures::{StreamExt, future::ready};
-use quorate_cluster_config::{Address, NodeId, ReplicaId, TopicConfig, TopicId, limits::CLIENT_FRAME_BYTES_MAX};
+use quorate_cluster_config::{
+    Address, ClusterId, NodeId, ReplicaId, TopicConfig, TopicId, limits::CLIENT_FRAME_BYTES_MAX,
+};
 use quorate_protocol::{
-    MessageTransport, NodeInfo, NodeState, PartitionInfo, QuorateApiRequest, QuorateApiResponse, ReplicaInfo,
-    ReplicaRole, TopicInfo, TopicsResponse,
+    ClusterInfo, IDENTITY_SINCE, MessageTransport, NodeIdentity, NodeInfo, NodeState, PartitionInfo, QuorateApiRequest,
+    QuorateApiResponse, ReplicaInfo, ReplicaRole, TopicInfo, TopicsResponse,
 };
 use tarpc::server::{BaseChannel, Channel, serve};
 use tokio::{
@@ -21,6 +23,21 @@ pub(crate) fn start(
     requests_max: usize,
     answer: impl Fn(QuorateApiRequest) -> QuorateApiResponse + Clone + Send + 'static,
 ) -> Address {
+    start_as(NodeIdentity { cluster: ClusterId(1), node: NodeId(1) }, version, requests_max, answer)
+}
+
+/// Like [`start`], for a node with this identity.
+pub(crate) fn start_as(
+    identity: NodeIdentity,
+    version: u16,
+    requests_max: usize,
+    answer: impl Fn(QuorateApiRequest) -> QuorateApiResponse + Clone + Send + 'static,
+) -> Address {
+    let answer = move |request| match request {
+        QuorateApiRequest::Identity {} if version >= IDENTITY_SINCE => QuorateApiResponse::Identity(Ok(identity)),
+        QuorateApiRequest::ClusterInfo {} => QuorateApiResponse::ClusterInfo(Ok(cluster_info(identity))),
+        request => answer(request),
+    };
     // Below the ephemeral ports, which the system gives to other sockets.
     let bound = (26_000..27_000).find_map(|port| std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok());
     let listener = bound.unwrap();
@@ -42,6 +59,22 @@ pub(crate) fn start(
         }
     });
     address
+}
+
+fn cluster_info(identity: NodeIdentity) -> ClusterInfo {
+    ClusterInfo {
+        cluster_id: identity.cluster,
+        answered_by: identity.node,
+        metadata_leader: None,
+        metadata_index: 0,
+        nodes: Vec::new(),
+        topic_count: 0,
+        partition_count: 0,
+        leaderless_partition_count: 0,
+        under_replicated_partition_count: 0,
+        metadata_level: 1,
+        metadata_recoveries: Vec::new(),
+    }
 }
 
 /// Performs the node's side of the handshake, without the optional checksum.

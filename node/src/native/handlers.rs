@@ -17,12 +17,12 @@ use quorate_protocol::{
     ConditionalProduce, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureInfo,
     ErasureRequest, FREE_FORM_GROUPS_SINCE, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse,
     GroupResponse, HealingRequest, HealingStatus, InTransaction, Isolation, KeyIndexInfo, KeyRequest, KeyResponse,
-    OffsetsRequest, OffsetsResponse, OpenTransaction, OutlookInfo, PartitionCountRequest, PartitionTransactions,
-    PendingOffsetsRequest, ProduceRequest, ProduceResponse, QuorateApi, RecoverRequest, ReleaseRequest,
-    RemoveNodeRequest, RestorePeriod, RestorePlan, RestoreRequest, RestoreTopicRequest, RestoredTopic, SecurityRequest,
-    SecurityResponse, SparseFetchResponse, TasksResponse, Tiers, TimestampRequest, TopicInfo, TopicOptionsRequest,
-    TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse, TransactionOffsets,
-    TransactionRequest, TransactionResponse, TrimRequest, TrimResponse, WithOptions,
+    NodeIdentity, OffsetsRequest, OffsetsResponse, OpenTransaction, OutlookInfo, PartitionCountRequest,
+    PartitionTransactions, PendingOffsetsRequest, ProduceRequest, ProduceResponse, QuorateApi, RecoverRequest,
+    ReleaseRequest, RemoveNodeRequest, RestorePeriod, RestorePlan, RestoreRequest, RestoreTopicRequest, RestoredTopic,
+    SecurityRequest, SecurityResponse, SparseFetchResponse, TasksResponse, Tiers, TimestampRequest, TopicInfo,
+    TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse,
+    TransactionOffsets, TransactionRequest, TransactionResponse, TrimRequest, TrimResponse, WithOptions,
 };
 use tarpc::context::Context;
 use tokio::time::Instant;
@@ -35,6 +35,11 @@ impl QuorateApi for Server {
         let mut info = member.cluster_info(self.visible());
         self.session.listener.readdress(member, &mut info.nodes).await;
         Ok(info)
+    }
+
+    async fn identity(self, _: Context) -> Result<NodeIdentity, ApiError> {
+        let identity = &self.session.member()?.identity;
+        Ok(NodeIdentity { cluster: identity.cluster, node: identity.node })
     }
 
     async fn topics(self, _: Context, request: TopicsRequest) -> Result<TopicsResponse, ApiError> {

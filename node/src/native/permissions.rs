@@ -81,6 +81,7 @@ pub(crate) fn check<E>(
         // Each fetch of `FetchAny` is checked when it is parked, and again when it completes.
         Call::FetchAny { .. }
         | Call::ClusterInfo {}
+        | Call::Identity {}
         | Call::Topics { .. }
         | Call::TopicsPage { .. }
         | Call::Tasks { .. }
@@ -174,7 +175,7 @@ macro_rules! with_all_calls {
             CreateTopicWithOptions AlterTopicWithOptions TopicOptions FetchSparse Compact CompactionInfo Erasure
             TransactionsTopic CoordinateTransaction ProduceInTransaction CommitInTransaction FetchUncommitted PartitionTransactions
             PendingOffsets ReadKey ProduceIf KeyIndex Archive RestoreTopic Healing Restore RestorePeriods RestoreProgress Timeline
-            BackUpTopic RecordEnds ReplicaTransactions ProduceIfFirstAttempt Tiers)
+            BackUpTopic RecordEnds ReplicaTransactions ProduceIfFirstAttempt Tiers Identity)
     };
 }
 

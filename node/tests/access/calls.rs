@@ -82,6 +82,7 @@ pub(crate) fn samples(place: &Targets) -> Vec<Sample> {
 fn open_to_users() -> Vec<Sample> {
     let calls = [
         Call::ClusterInfo {},
+        Call::Identity {},
         Call::Topics { request: TopicsRequest { selector: TopicSelector::All, min_metadata_index: 0 } },
         Call::TopicsPage { request: TopicsPageRequest { after: None, min_metadata_index: 0 } },
         Call::Tasks { min_metadata_index: 0 },

@@ -18,6 +18,7 @@ mod handshake;
 mod healing;
 mod health;
 mod idempotency;
+mod identity;
 mod key_streams;
 mod login;
 mod membership;
@@ -70,6 +71,7 @@ pub use handshake::{
 pub use healing::{HEALING_SINCE, HealingRequest, HealingStatus, NodeHealing};
 pub use health::Problem;
 pub use idempotency::{has_key, is_key, stamp_of_key, with_private_key};
+pub use identity::{IDENTITY_SINCE, NodeIdentity};
 pub use key_streams::{ConditionalProduce, KEY_STREAMS_SINCE, KeyIndexInfo, KeyRequest, KeyResponse};
 pub use login::{LOGIN_HASH, connect_client_as, receive_login_message, send_login_message};
 pub use membership::{AddNodeRequest, Departure, RemoveNodeRequest};

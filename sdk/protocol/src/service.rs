@@ -350,5 +350,9 @@ service! {
             _ = partition;
             Err(no_archive())
         }
+        /// Since version 18: this node and its cluster. A client asks for them before it uses a connection.
+        fn identity(api, context) -> crate::NodeIdentity {
+            api.cluster_info(context).await.map(Into::into)
+        }
     }
 }

@@ -130,7 +130,7 @@ impl Router {
             let turn = self.current.load(Ordering::Relaxed);
             let address = named.take().unwrap_or_else(|| self.address_of_turn(turn));
             attempts.ask(self.topology().node_at(&address));
-            let tried = match self.pool.get(&address, attempts.attempt_deadline(Duration::ZERO)).await {
+            let tried = match self.pool.get(&address, None, attempts.attempt_deadline(Duration::ZERO)).await {
                 Ok(connection) => connection.call(attempts.attempt_deadline(wait), &request).await,
                 Err(failure) => Err(failure),
             };
@@ -173,7 +173,7 @@ impl Router {
         }
         attempts.ask(Some(node));
         loop {
-            let tried = match self.pool.get(&address, attempts.attempt_deadline(Duration::ZERO)).await {
+            let tried = match self.pool.get(&address, Some(node), attempts.attempt_deadline(Duration::ZERO)).await {
                 Ok(connection) => connection.call(attempts.attempt_deadline(Duration::ZERO), &request).await,
                 Err(failure) => Err(failure),
             };
@@ -266,8 +266,8 @@ impl Router {
                     let connection = match self.separates_groups.load(Ordering::Relaxed)
                         && self.coordinators.get() == Some(&topic)
                     {
-                        true => self.pool.get_second(&replica.address, deadline).await,
-                        false => self.pool.get(&replica.address, deadline).await,
+                        true => self.pool.get_second(&replica.address, replica.node, deadline).await,
+                        false => self.pool.get(&replica.address, Some(replica.node), deadline).await,
                     };
                     match connection {
                         Ok(connection) => connection.call(attempts.attempt_deadline(wait), &request).await,
@@ -337,7 +337,7 @@ impl Router {
         let Some((node, address)) = leader else {
             return Err(no_leader(partition));
         };
-        match self.pool.get(&address, deadline).await {
+        match self.pool.get(&address, Some(node), deadline).await {
             Ok(connection) => Ok((node, connection)),
             Err(failure) => Err(self.note_failure(topic, partition, node, failure)),
         }
@@ -353,11 +353,11 @@ impl Router {
         deadline: Instant,
     ) -> Option<Connection> {
         let replica = choice.pick(&self.topology().replicas(topic, partition), Instant::now())?;
-        self.pool.get(&replica.address, deadline).await.ok()
+        self.pool.get(&replica.address, Some(replica.node), deadline).await.ok()
     }
 
     pub(super) async fn connection(&self, address: &Address, deadline: Instant) -> Result<Connection, CallFailure> {
-        self.pool.get(address, deadline).await
+        self.pool.get(address, None, deadline).await
     }
 
     /// All addresses, those of registered nodes first: seeds may be out of date.
