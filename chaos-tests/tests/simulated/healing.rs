@@ -128,3 +128,36 @@ async fn split_votes_end_although_all_disks_are_slow() {
     };
     until("all partitions have a leader", WITHIN, is_led).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn disks_that_are_lost_one_at_a_time_need_no_operator() {
+    let mut cluster = Cluster::start_with(NodeKind::Simulated, 3, &[("QUORATE_HEALING__REBUILD_AFTER", "10s")]).await;
+    let client = cluster.client().await;
+    let topic = cluster.create_topic(&client, "orders", 2).await;
+    let journal = Writers::run(&cluster, &topic, 0, 1, 2).await;
+    for (lost, successor) in [(2, 4), (1, 5), (0, 6)] {
+        cluster.nodes[lost].kill_9();
+        cluster.nodes[lost].wipe().unwrap();
+        cluster.nodes[lost].start();
+        wait_for_state(&client, successor, NodeState::Up).await;
+        let healed = async || match client.cluster_info().await {
+            Ok(info) if info.problems().is_empty() && info.nodes.iter().all(|node| node.metadata_voter) => Ok(()),
+            other => Err(format!("{other:?}")),
+        };
+        until("the successor has replaced the lost node", WITHIN, healed).await;
+    }
+    assert_exactly_once("all disks were replaced", &cluster, &topic, &journal).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_waiting_node_reads_its_data_again() {
+    let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
+    let client = cluster.client().await;
+    client.healing(quorate::HealingRequest::Pause(Duration::from_secs(3600))).await.unwrap();
+    let node = &mut cluster.nodes[2];
+    restart_with_damage(node);
+    wait_for_condition(&client, "cannot rejoin yet").await;
+    node.alter_file(&node.data_dir.join("journal/current"), |bytes| bytes[10] ^= 1).unwrap();
+    quorate_chaos_tests::harness::all_up(&cluster.nodes, 2 * WITHIN).await.unwrap();
+    wait_for_state(&client, 3, NodeState::Up).await;
+}

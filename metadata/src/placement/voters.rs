@@ -6,13 +6,12 @@ use quorate_cluster_config::{NodeId, limits};
 
 use super::{Domain, NodeLoad};
 
-/// Returns the nodes whose metadata replicas should be voters: an odd number up to
-/// [`METADATA_VOTERS_MAX`](limits::METADATA_VOTERS_MAX) (with two nodes, both), in as many failure domains as possible.
-/// Current voters are preferred. Unresponsive nodes come last; nodes that are being removed never vote.
+/// Returns the nodes whose metadata replicas should be voters: an odd number up to `most` (with two nodes, both), in as many failure
+/// domains as possible. Current voters are preferred. Unresponsive nodes come last; nodes that are being removed never vote.
 #[must_use]
-pub fn choose_voters(nodes: &[NodeLoad], voting: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+pub fn choose_voters(nodes: &[NodeLoad], voting: &BTreeSet<NodeId>, most: usize) -> BTreeSet<NodeId> {
     let mut left: Vec<&NodeLoad> = nodes.iter().filter(|load| load.takes_replicas).collect();
-    let count = match left.len().min(limits::METADATA_VOTERS_MAX as usize) {
+    let count = match left.len().min(most).min(limits::METADATA_VOTERS_MAX as usize) {
         few @ 0..=2 => few,
         many => many - (many + 1) % 2,
     };
@@ -52,7 +51,7 @@ mod tests {
 
     fn choose(nodes: &[NodeLoad], voting: &[u64]) -> Vec<u64> {
         let voting = voting.iter().copied().map(NodeId).collect();
-        choose_voters(nodes, &voting).into_iter().map(|node| node.0).collect()
+        choose_voters(nodes, &voting, usize::MAX).into_iter().map(|node| node.0).collect()
     }
 
     #[test]

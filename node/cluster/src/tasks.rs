@@ -65,7 +65,7 @@ pub fn start_all(tasks: &mut JoinSet<()>, cluster: &Arc<Cluster>, member: &Arc<M
     tasks.spawn(pings::ping_peers(member.clone()));
     tasks.spawn(polling::poll_peers(member.clone()));
     tasks.spawn(clock_check::compare_clocks(member.clone()));
-    tasks.spawn(assess_fitness(member.clone()));
+    tasks.spawn(assess_fitness(cluster.clone(), member.clone()));
     tasks.spawn(membership::keep_membership(member.clone(), pins.root().clone()));
     tasks.spawn(set_aside::report_set_aside(member.clone()));
     tasks.spawn(reconciler::reconcile(member.clone()));
@@ -73,7 +73,7 @@ pub fn start_all(tasks: &mut JoinSet<()>, cluster: &Arc<Cluster>, member: &Arc<M
     tasks.spawn(compaction::compact_partitions(member.clone()));
     tasks.spawn(key_indexes::keep_key_indexes(member.clone()));
     tasks.spawn(maintenance::watch_space(member.clone()));
-    tasks.spawn(restarts::restart_replicas(member.clone()));
+    tasks.spawn(restarts::restart_replicas(cluster.clone(), member.clone()));
     tasks.spawn(maintenance::repair_damage(member.clone()));
     tasks.spawn(tombstones::forget_tombstones(member.clone()));
     tasks.spawn(orphan_learners::remove_orphan_learners(member.clone()));

@@ -9,7 +9,9 @@ use std::{
 };
 
 use quorate_cluster_config::NodeId;
-use quorate_metadata::{Change, HealingChange, MetadataCommand, MoveStep, Placed, RebuildCause, plan_rebuild};
+use quorate_metadata::{
+    Change, HealingChange, Leaving, MetadataCommand, MoveStep, NodeRow, Placed, RebuildCause, plan_rebuild,
+};
 
 use super::holds::Outlook;
 use crate::{health::fitness::Action, peers::Fitness};
@@ -59,6 +61,16 @@ fn cause(outlook: &Outlook<'_>, node: NodeId) -> Option<RebuildCause> {
         Fitness::Failed => Some(RebuildCause::Failed),
         Fitness::Down => Some(RebuildCause::Down),
     }
+}
+
+/// Returns true if a node is down, and a working node has taken its peer address.
+fn has_successor(outlook: &Outlook<'_>, old: &NodeRow) -> bool {
+    let succeeds = |new: &NodeRow| {
+        new.place.peer_address == old.place.peer_address
+            && new.leaving.is_none()
+            && outlook.fitness(new.id).stores_records()
+    };
+    old.leaving.is_none() && outlook.fitness(old.id) == Fitness::Down && outlook.state.nodes().any(succeeds)
 }
 
 impl Controller {
@@ -115,6 +127,9 @@ impl Controller {
             let mut show = |kind, message| decision.actions.push(Action { node, kind, message });
             let not_rebuilt = |why: &str| format!("its replicas are not rebuilt, because {why}");
             if begun.is_some() && !state.carries(node) {
+                if hold.is_none() && has_successor(outlook, row) {
+                    decision.commands.push(MetadataCommand::SetLeaving { node, leaving: Some(Leaving::Dead) });
+                }
                 show(
                     Some("rebuilt"),
                     "its replicas have been rebuilt on other nodes; repair it, or remove it from the cluster"

@@ -18,10 +18,10 @@ use super::{
     verdict::{self, Evidence, STALLED_AFTER, Verdict},
 };
 use crate::{
-    Member,
+    Cluster, Member,
     disk_watch::Sample,
     health::fitness::Window,
-    peers::{Expulsion, Fitness, Vitals},
+    peers::{Fitness, Vitals},
 };
 
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -31,14 +31,14 @@ const IDLE_MAX: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Assesses this node until it stops.
-pub(crate) async fn assess_fitness(member: Arc<Member>) {
+pub(crate) async fn assess_fitness(cluster: Arc<Cluster>, member: Arc<Member>) {
     let (mut verdict, mut syncs, mut ticks) = (Verdict::new(Instant::now()), Window::default(), every(INTERVAL));
     let mut prober = Prober { running: JoinSet::new(), last: Instant::now(), doubts_store: false, troubles: 0 };
     loop {
         ticks.tick().await;
         let (sample, before, metadata) = (member.healing.disk.sample(), member.healing.own(), member.metadata.raft());
         sample.longest_sync.into_iter().for_each(|time| syncs.record(time));
-        prober.advance(&member, &sample);
+        prober.advance(&cluster, &member, &sample);
         let waited = sample.oldest.as_ref().map_or(Duration::ZERO, |(_, age)| INTERVAL * *age);
         let mut own = Vitals {
             round_trips: member.healing.round_trips(),
@@ -164,7 +164,7 @@ struct Prober {
 }
 
 impl Prober {
-    fn advance(&mut self, member: &Arc<Member>, sample: &Sample) {
+    fn advance(&mut self, cluster: &Arc<Cluster>, member: &Arc<Member>, sample: &Sample) {
         drop(self.running.try_join_next());
         self.doubts_store |= sample.has_store_error;
         let troubles = member.replicas.environment().engine.troubles();
@@ -177,25 +177,16 @@ impl Prober {
         }
         (self.last, self.troubles) = (Instant::now(), troubles);
         let (member, doubts_store) = (member.clone(), std::mem::take(&mut self.doubts_store));
+        let cluster = cluster.clone();
         self.running.spawn_blocking(move || {
             let environment = member.replicas.environment();
             let of_store = doubts_store.then(|| probe::store(environment).err()).flatten();
             if let Some(error) = of_store.as_ref().filter(|error| error.is_corruption()) {
-                member.stop_to_rejoin(error);
+                cluster.stop_to_rejoin(&member, error);
             }
             let error =
                 of_store.map(|error| error.kind().with(error.to_string())).or_else(|| probe::logs(environment).err());
             *member.healing.probe_error.lock() = error;
         });
-    }
-}
-
-impl Member {
-    /// Stops this node after it has found corruption that only a rejoin repairs, unless the cluster still depends on it.
-    pub(crate) fn stop_to_rejoin(&self, error: &impl std::fmt::Display) {
-        if self.healing.is_withdrawn() && self.healing.config.rebuild_after.is_some() {
-            let reason = format!("{error}; start the node again, and it sets its data aside and rejoins the cluster");
-            self.directory.expel(Expulsion::NotUnderstood(reason));
-        }
     }
 }

@@ -11,7 +11,7 @@ use super::{controller::HELD, holds::Outlook};
 use crate::{
     Cluster, Member,
     health::fitness::Action,
-    peers::{Fitness, Joined, PeerFailure, Rejoin},
+    peers::{Expulsion, Fitness, Joined, PeerFailure, Rejoin},
 };
 
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -19,6 +19,23 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 const REJOIN_INTERVAL_MS: i64 = 24 * 3_600_000;
 
 impl Cluster {
+    /// Stops this node after it has found corruption that only a rejoin repairs. It cannot start again under its ID, so it keeps
+    /// running while the cluster depends on it, or would refuse the rejoin.
+    pub(crate) fn stop_to_rejoin(&self, member: &Member, error: &impl std::fmt::Display) {
+        if !member.healing.is_withdrawn() {
+            return;
+        }
+        let node = member.identity.node;
+        match hold(member, &Outlook::of(self, member, &member.metadata.state()), node) {
+            Some(why) => report_hold(member, node, &why),
+            None => {
+                let reason =
+                    format!("{error}; start the node again, and it sets its data aside and rejoins the cluster");
+                member.directory.expel(Expulsion::NotUnderstood(reason));
+            }
+        }
+    }
+
     /// Handles a request to rejoin. `key` is the key that the caller has presented.
     pub(crate) async fn admit_successor(
         &self,
@@ -45,13 +62,8 @@ impl Cluster {
                     "node {old} was removed; start it with an empty data directory and --join"
                 )));
             }
-            if let Some(why) = hold(member, &outlook, old) {
-                let message = format!("its data is corrupt, and it cannot rejoin yet, because {why}");
-                member
-                    .healing
-                    .rejoins
-                    .lock()
-                    .insert(old, (Instant::now(), Action { node: old, kind: Some(HELD), message }));
+            if let Some(why) = hold(member, &outlook, old).or_else(|| may_be_running(member, &outlook, old)) {
+                report_hold(member, old, &why);
                 return Err(PeerFailure::Refused(why));
             }
         }
@@ -64,6 +76,19 @@ impl Cluster {
     }
 }
 
+fn report_hold(member: &Member, node: NodeId, why: &str) {
+    let message = format!("its data is corrupt, and it cannot rejoin yet, because {why}");
+    member.healing.rejoins.lock().insert(node, (Instant::now(), Action { node, kind: Some(HELD), message }));
+}
+
+/// Returns a reason to wait unless node `old` is down: the damaged directory may be a copy.
+fn may_be_running(member: &Member, outlook: &Outlook<'_>, old: NodeId) -> Option<String> {
+    let is_down = outlook.fitness(old) == Fitness::Down
+        && member.detector.suspects().contains(&old)
+        && member.detector.cut_off_from().is_none();
+    (!is_down).then(|| format!("node {old} may still be running"))
+}
+
 /// Returns the reason why node `old` cannot be given up now.
 fn hold(member: &Member, outlook: &Outlook<'_>, old: NodeId) -> Option<String> {
     if member.healing.config.rebuild_after.is_none() {
@@ -71,13 +96,6 @@ fn hold(member: &Member, outlook: &Outlook<'_>, old: NodeId) -> Option<String> {
     }
     if let Some(why) = outlook.maintenance(old).or_else(|| outlook.hold()) {
         return Some(why);
-    }
-    // The damaged directory may be a copy.
-    if outlook.fitness(old) != Fitness::Down
-        || !member.detector.suspects().contains(&old)
-        || member.detector.cut_off_from().is_some()
-    {
-        return Some(format!("node {old} may still be running"));
     }
     if outlook
         .state
@@ -90,6 +108,7 @@ fn hold(member: &Member, outlook: &Outlook<'_>, old: NodeId) -> Option<String> {
     }
     let is_intact = |replica: &&ReplicaInfo| {
         matches!(replica.role, ReplicaRole::Leader | ReplicaRole::Follower)
+            && replica.node != old
             && replica.detail.is_none()
             && outlook.fitness(replica.node).stores_records()
     };

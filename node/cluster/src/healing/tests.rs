@@ -42,7 +42,7 @@ impl Cluster {
             cluster.apply(&MetadataCommand::RegisterNode {
                 node,
                 metadata_replica: ReplicaId(node.0),
-                place: place(),
+                place: NodePlace { peer_address: format!("a:{node}").parse().unwrap(), ..place() },
                 levels: LEVELS,
             });
             cluster.set(node.0, Fitness::Fit);
@@ -248,4 +248,24 @@ fn nodes_that_are_all_overloaded_keep_their_work() {
     assert!(!can_rely_on(&own(5_000), &peer(3, 1, 1, 3_000)) && can_rely_on(&own(15_000), &peer(3, 1, 1, 3_000)));
     let (stalled, older_build) = (|disk| Vitals { fitness: Fitness::Stalled, ..own(disk) }, Vitals::default());
     assert!(!can_rely_on(&stalled(5_000), &older_build) && can_rely_on(&stalled(25_000), &older_build));
+}
+
+#[test]
+fn a_lost_node_is_removed_once_it_is_rebuilt_and_has_a_successor() {
+    for (lost, has_successor) in [(1, false), (2, true)] {
+        let mut cluster = Cluster::new(3, 3);
+        let is_removed = |cluster: &mut Cluster| {
+            cluster.run(200);
+            cluster.state.is_shunned(NodeId(lost))
+        };
+        cluster.set(lost, Fitness::Down);
+        cluster.apply(&MetadataCommand::AddNode(Join { token: 7, place: place(), levels: LEVELS }));
+        cluster.set(4, Fitness::Fit);
+        assert!(!is_removed(&mut cluster), "it still has replicas");
+        cluster.finish_moves();
+        cluster.apply(&MetadataCommand::Heal(HealingChange::Pause(Some(6))));
+        assert!(!is_removed(&mut cluster), "healing is paused");
+        cluster.apply(&MetadataCommand::Heal(HealingChange::Pause(None)));
+        assert_eq!(is_removed(&mut cluster), has_successor);
+    }
 }

@@ -22,6 +22,8 @@ use crate::{
 const INTERVAL: Duration = Duration::from_millis(500);
 /// The time after which a voter on a silent or withdrawn node is replaced by another node, if there is one.
 const GONE_AFTER: Duration = Duration::from_secs(30);
+/// The smallest group that tolerates a failure.
+const VOTERS_MIN: usize = 3;
 
 /// Maintains the membership of the metadata group while this node leads it.
 pub(crate) async fn keep_metadata_voters(member: Arc<Member>) {
@@ -32,13 +34,18 @@ pub(crate) async fn keep_metadata_voters(member: Arc<Member>) {
             leads_since = Instant::now();
         }
         let (group, vitals) = (member.metadata.raft(), member.vitals());
+        let members = group.members();
         let heard = |node: NodeId| {
+            // Only a voter gets the benefit of the doubt. A new leader would otherwise take long-dead nodes for candidates.
+            if !members.voters.values().any(|voter| *voter == node) && !member.peer_statuses.is_up(node) {
+                return false;
+            }
             let last = member.peer_statuses.last_heard(node).map_or(leads_since, |last| last.max(leads_since));
             let is_withdrawn = vitals.get(&node).is_some_and(|of| of.is_withdrawn && of.duration >= GONE_AFTER);
             let is_rebuilt = member.metadata.state().healing().rebuilds.contains_key(&node);
             node == member.identity.node || last.elapsed() < GONE_AFTER && !is_withdrawn && !is_rebuilt
         };
-        let Some((step, replacement)) = next_step(&group.members(), &member.metadata.state(), heard) else { continue };
+        let Some((step, replacement)) = next_step(&members, &member.metadata.state(), heard) else { continue };
         match group.take_step(step, replacement).await {
             Ok(StepProgress::Done) => {
                 tracing::info!(?step, ?replacement, members = ?group.members(), "changed the membership of the metadata group");
@@ -84,7 +91,8 @@ fn next_step(
         leaders: 0,
     };
     let candidates: Vec<NodeLoad> = wanted.keys().map(candidate).collect();
-    let chosen = choose_voters(&candidates, &voting.keys().copied().collect::<BTreeSet<_>>());
+    let most = voters_max(&candidates, state, voting.len());
+    let chosen = choose_voters(&candidates, &voting.keys().copied().collect::<BTreeSet<_>>(), most);
     if chosen.is_empty() {
         return None;
     }
@@ -109,6 +117,16 @@ fn next_step(
     switch(add, drop)
 }
 
+/// Returns the greatest useful number of voters. A vote on a lost node raises the majority without ever contributing to it, so the
+/// group grows only for live nodes, and shrinks once lost ones are rebuilt.
+fn voters_max(candidates: &[NodeLoad], state: &MetadataState, voters: usize) -> usize {
+    let counts = |load: &&NodeLoad| match voters > VOTERS_MIN {
+        true => !state.healing().rebuilds.contains_key(&load.node),
+        false => load.live,
+    };
+    candidates.iter().filter(|load| load.takes_replicas).filter(counts).count().max(VOTERS_MIN)
+}
+
 /// Returns the nodes that should have a metadata replica, with its id: all registered nodes, except dead ones and
 /// leaving ones that have no other replicas. Nodes in the group that have not registered yet have just formed the
 /// cluster, and stay.
@@ -129,7 +147,7 @@ mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
 
     use quorate_cluster_config::Address;
-    use quorate_metadata::{Join, LEVELS, MetadataCommand, NodePlace};
+    use quorate_metadata::{HealingChange, Join, LEVELS, MetadataCommand, NodePlace, RebuildCause};
 
     use super::*;
 
@@ -257,6 +275,30 @@ mod tests {
         assert_eq!(cluster.settle(), (vec![1, 3, 4], vec![2]));
         cluster.dead.clear();
         assert_eq!(cluster.settle(), (vec![1, 3, 4], vec![2]));
+    }
+
+    #[test]
+    fn nodes_that_were_lost_do_not_enlarge_the_group() {
+        let mut cluster = Cluster::new();
+        for lost in 1..=10 {
+            cluster.dead.insert(NodeId(lost));
+            cluster.join(lost.into());
+            assert_eq!(cluster.settle().0, [lost + 1, lost + 2, lost + 3]);
+        }
+    }
+
+    #[test]
+    fn the_group_shrinks_once_its_lost_voters_are_rebuilt() {
+        let mut cluster = Cluster::new();
+        cluster.apply(&MetadataCommand::RaiseLevel { level: LEVELS.max });
+        (4..=5).for_each(|token| cluster.join(token));
+        cluster.settle();
+        cluster.dead.extend([NodeId(1), NodeId(2)]);
+        assert_eq!(cluster.settle().0, [1, 2, 3, 4, 5]);
+        for node in cluster.dead.clone() {
+            cluster.apply(&MetadataCommand::Heal(HealingChange::Rebuild(node, RebuildCause::Down)));
+        }
+        assert_eq!(cluster.settle().0, [3, 4, 5]);
     }
 
     #[test]

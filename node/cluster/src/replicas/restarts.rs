@@ -13,7 +13,7 @@ use quorate_protocol::ReplicaRole;
 use quorate_raft::{ReplicaRecord, every};
 use tokio::time::Instant;
 
-use crate::{Member, open_files, registry::Slot};
+use crate::{Cluster, Member, open_files, registry::Slot};
 
 /// The interval of the loop, and the first pause between two attempts. The pause doubles up to [`PAUSE_MAX`].
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -40,12 +40,12 @@ impl Attempts {
 }
 
 /// Reopens replicas until the node stops.
-pub(crate) async fn restart_replicas(member: Arc<Member>) {
+pub(crate) async fn restart_replicas(cluster: Arc<Cluster>, member: Arc<Member>) {
     let (mut warned, mut attempts) = (false, Attempts::default());
     let (mut ticks, mut shortage_ticks) = (every(INTERVAL), every(SHORTAGE_INTERVAL));
     loop {
         tokio::select! {
-            _ = ticks.tick() => restart_failed(&member, &mut attempts).await,
+            _ = ticks.tick() => restart_failed(&cluster, &member, &mut attempts).await,
             _ = shortage_ticks.tick() => {
                 let few_files = open_files::condition(&member);
                 if let Some(condition) = few_files.as_ref().filter(|_| !warned) {
@@ -58,7 +58,7 @@ pub(crate) async fn restart_replicas(member: Arc<Member>) {
     }
 }
 
-async fn restart_failed(member: &Arc<Member>, attempts: &mut Attempts) {
+async fn restart_failed(cluster: &Cluster, member: &Arc<Member>, attempts: &mut Attempts) {
     let (metadata, is_low) = (member.metadata.raft().status(), member.space.is_low());
     member.space.saw_stopped(member.replicas.out_of_space().len() as u64 + u64::from(metadata.storage_full));
     if !member.space.has_some()
@@ -71,7 +71,7 @@ async fn restart_failed(member: &Arc<Member>, attempts: &mut Attempts) {
     let can_restart =
         metadata.failure.is_some() && metadata.damage.is_none() && member.metadata.not_understood().is_none();
     if can_restart && attempts.begin(member.identity.metadata_replica).is_some() {
-        has_failed |= !restart_metadata(member).await;
+        has_failed |= !restart_metadata(cluster, member).await;
     }
     let postponed = member.space.postponed();
     for status in
@@ -117,11 +117,11 @@ async fn restart_failed(member: &Arc<Member>, attempts: &mut Attempts) {
 }
 
 /// Returns true if the replica runs again.
-async fn restart_metadata(member: &Member) -> bool {
+async fn restart_metadata(cluster: &Cluster, member: &Member) -> bool {
     let restarted = member.metadata.restart().await.unwrap_or_else(|error| {
         tracing::warn!(%error, "cannot restart the metadata replica; retrying");
         if error.kind() == FailureKind::Corrupt {
-            member.stop_to_rejoin(&error);
+            cluster.stop_to_rejoin(member, &error);
         }
         false
     });
