@@ -3,7 +3,12 @@
 use std::time::Duration;
 
 use quorate::{TopicConfig, TopicName};
-use quorate_chaos_tests::harness::{Cluster, NodeKind, connect};
+use quorate_chaos_tests::harness::{Cluster, NodeKind, connect, until};
+
+use crate::{
+    WITHIN,
+    healing::{probe, wait_for_condition},
+};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_does_not_continue_in_a_cluster_that_was_recreated_at_the_same_address() {
@@ -21,4 +26,36 @@ async fn a_client_does_not_continue_in_a_cluster_that_was_recreated_at_the_same_
     let new_id = new.cluster_info().await.unwrap().cluster_id;
     assert!(error.contains(&old_id.to_string()) && error.contains(&new_id.to_string()), "{error}");
     new.topic(&topic).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_that_advertise_one_address_make_the_cluster_unhealthy() {
+    let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
+    let client = cluster.client().await;
+    cluster.nodes[2].stop().await;
+    cluster.nodes[2].advertise = Some(cluster.nodes[0].client_address());
+    cluster.nodes[2].start();
+    wait_for_condition(&client, "nodes 1, 3 advertise the same client address").await;
+    assert!(client.conditions().await.unwrap().iter().any(|condition| condition.unhealthy));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_its_peers_cannot_reach_has_not_caught_up() {
+    let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
+    let node = &mut cluster.nodes[2];
+    node.peer_advertise = node.peer_advertise.clone().or(Some(node.peer_address()));
+    let ports = [
+        (quorate_chaos_tests::harness::free_ports(1)[0], "has not connected to this node"),
+        (node.peer_port, "200 OK"),
+    ];
+    for (port, expected) in ports {
+        node.stop().await;
+        node.peer_port = port;
+        node.start();
+        until(expected, WITHIN, async || match probe(node, "/readyz?caught-up").await {
+            Ok(response) if response.contains(expected) => Ok(()),
+            other => Err(format!("{other:?}")),
+        })
+        .await;
+    }
 }

@@ -25,7 +25,15 @@ async fn start() -> (Cluster, Client, TopicName) {
     (cluster, client, topic)
 }
 
-async fn wait_for_condition(client: &Client, text: &str) {
+pub(crate) async fn probe(node: &Node, path: &str) -> std::io::Result<String> {
+    let mut stream = TcpStream::connect(node.http_address().unwrap()).await?;
+    stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\n").as_bytes()).await?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await?;
+    Ok(response)
+}
+
+pub(crate) async fn wait_for_condition(client: &Client, text: &str) {
     let reported = async || match client.conditions().await {
         Ok(conditions) if conditions.iter().any(|condition| condition.message.contains(text)) => Ok(()),
         other => Err(format!("{other:?}")),
@@ -49,10 +57,7 @@ async fn a_damaged_node_rejoins_once_a_day_and_never_abandons_a_sole_replica() {
     restart_with_damage(&mut cluster.nodes[2]);
     wait_for_condition(&client, "of single has no intact majority without it").await;
     for (path, status) in [("/livez", "200"), ("/readyz", "503")] {
-        let mut stream = TcpStream::connect(cluster.nodes[2].http_address().unwrap()).await.unwrap();
-        stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: node\r\n\r\n").as_bytes()).await.unwrap();
-        let mut response = String::new();
-        stream.read_to_string(&mut response).await.unwrap();
+        let response = probe(&cluster.nodes[2], path).await.unwrap();
         assert_eq!(response.split(' ').nth(1), Some(status), "{response}");
     }
     client.delete_topic(&single).await.unwrap();

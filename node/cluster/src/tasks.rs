@@ -27,6 +27,7 @@
 //! | `balance_leadership` | every node | the leaders of its partitions, and of the metadata if drained, leaving or unfit |
 //! | `plan_moves`, `drive_moves` | **metadata leader** | reassignments, rebuilds, removals, metadata level, internal topics |
 //! | `keep_certificate`, `keep_client_authorities` | every node | its server certificate, and the trusted client CAs |
+//! | `report_layout` | **metadata leader** | conditions |
 //! | `keep_authority` | **metadata leader** | the cluster's certificate authority, once |
 //! | `require_mutual_tls` | **metadata leader** | requires mutual TLS between nodes |
 //! | `keep_metadata_voters` | **metadata leader** | the membership of the metadata group |
@@ -42,7 +43,7 @@ use crate::{
     data_dir::Pins,
     healing::monitor::assess_fitness,
     leadership::{balance, elections},
-    monitor::{clock_check, pings, polling},
+    monitor::{clock_check, layout, pings, polling},
     peer_keys::tls_migration,
     peer_search,
     peers::Expulsion,
@@ -81,6 +82,7 @@ pub fn start_all(tasks: &mut JoinSet<()>, cluster: &Arc<Cluster>, member: &Arc<M
     tasks.spawn(elections::elect_leaders(member.clone()));
     tasks.spawn(balance::balance_leadership(member.clone()));
     tasks.spawn(plan::plan_moves(cluster.clone(), member.clone()));
+    tasks.spawn(layout::report_layout(member.clone()));
     tasks.spawn(mover::drive_moves(member.clone()));
     tasks.spawn(voters::keep_metadata_voters(member.clone()));
     tasks.spawn(mutual_tls::require_mutual_tls(member.clone()));

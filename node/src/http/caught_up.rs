@@ -45,12 +45,24 @@ pub(super) fn missing(member: &Member) -> Option<String> {
     {
         return Some(why);
     }
+    let others = member.peer_statuses.up();
+    // Nothing lags in a quiet cluster, even if no leader can send entries to this node.
+    if let Some(other) = others.iter().find(|other| !member.directory.is_reached_by(other.node)) {
+        return Some(format!(
+            "node {} has not connected to this node yet; if this lasts, check that it can resolve and reach the advertised peer address",
+            other.node
+        ));
+    }
     let stays = member.metadata.state().node(member.identity.node).is_some_and(|row| row.leaving.is_none());
-    if stays && lacks_a_vote(&member.metadata.raft().members(), member.identity.node) {
+    if stays
+        && lacks_a_vote(&member.metadata.raft().members(), member.identity.node, |node| {
+            member.peer_statuses.is_up(node)
+        })
+    {
         return Some("a change of the metadata voters is still in progress".to_owned());
     }
     let own = member.replicas.statuses();
-    match lagging(&own, &member.peer_statuses.up(), member.began.elapsed() < LEADERS_WAIT) {
+    match lagging(&own, &others, member.began.elapsed() < LEADERS_WAIT) {
         0 => {
             member.has_caught_up.store(true, Release);
             None
@@ -89,12 +101,14 @@ fn replaced_remains(member: &Member) -> Option<String> {
 
 /// Returns true if the next restart would cost the metadata group its majority only because `node` is not a voter yet.
 /// A dead voter is removed before its replacement is added.
-fn lacks_a_vote(members: &GroupMembers, node: NodeId) -> bool {
+fn lacks_a_vote(members: &GroupMembers, node: NodeId, is_up: impl Fn(NodeId) -> bool) -> bool {
     #[cfg(feature = "planted-bugs")]
     if quorate_planted_bugs::PlantedBug::CaughtUpBeforeVoting.is_planted() {
         return false;
     }
-    members.joint || (members.voters.len() == 2 && !members.voters.values().any(|voter| *voter == node))
+    let live = members.voters.values().filter(|voter| is_up(**voter)).count();
+    let is_at_risk = members.voters.len() >= 2 && 2 * live.saturating_sub(1) <= members.voters.len();
+    members.joint || (is_at_risk && !members.voters.values().any(|voter| *voter == node))
 }
 
 /// Returns true if the query string contains `caught-up` or `caught-up=true`.
@@ -182,9 +196,12 @@ mod tests {
     fn the_third_node_has_not_caught_up_before_it_votes_on_the_metadata() {
         let lacks = |voters: &[u64], joint| {
             let voters = voters.iter().map(|id| (ReplicaId(*id), NodeId(*id))).collect();
-            lacks_a_vote(&GroupMembers { voters, joint, ..GroupMembers::default() }, NodeId(4))
+            lacks_a_vote(&GroupMembers { voters, joint, ..GroupMembers::default() }, NodeId(4), |node| {
+                node != NodeId(9)
+            })
         };
         assert!(lacks(&[1, 2], false) && lacks(&[1, 2, 4], true));
+        assert!(lacks(&[1, 2, 9], false) && !lacks(&[1, 2, 3, 5, 9], false), "node 9 is down");
         assert!(!lacks(&[1, 2, 4], false) && !lacks(&[1, 2, 3], false) && !lacks(&[1, 4], false));
     }
 

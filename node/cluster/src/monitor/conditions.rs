@@ -17,9 +17,10 @@ use crate::{
 /// The kind of condition under which a node rejects appends, but still serves reads and trims.
 const DISK_FULL: &str = "disk_full";
 const ALL_FAILED: &str = "all_replicas_failed";
+const CONNECTIONS_FULL: &str = "client_connections_full";
 /// The kinds of conditions that prevent a whole node from serving clients. Other nodes may still serve them.
 const CANNOT_SERVE: [&str; 6] =
-    [DISK_FULL, "disk_stalled", "storage_failed", "metadata_stopped", ALL_FAILED, "client_connections_full"];
+    [DISK_FULL, "disk_stalled", "storage_failed", "metadata_stopped", ALL_FAILED, CONNECTIONS_FULL];
 
 /// The number of further client certificates below which a node warns.
 const CLIENT_KEYS_WARNING: usize = 5_000;
@@ -45,10 +46,13 @@ impl Member {
         self.obstacles().next().map(|condition| condition.message)
     }
 
-    /// Like [`Member::cannot_serve`], for clients that only read and trim.
+    /// Like [`Member::cannot_serve`], without the limits that all nodes tend to reach together.
     pub fn cannot_serve_readers(&self) -> Option<String> {
-        // Disks tend to fill together, and administrators must still reach a node to delete data.
-        let is_full = |kind: &str| kind == DISK_FULL || kind == ALL_FAILED && !self.replicas.out_of_space().is_empty();
+        // Administrators must still reach a node to delete data, and new clients replace idle ones.
+        let is_full = |kind: &str| {
+            [DISK_FULL, CONNECTIONS_FULL].contains(&kind)
+                || kind == ALL_FAILED && !self.replicas.out_of_space().is_empty()
+        };
         self.obstacles().find(|condition| !is_full(&condition.kind)).map(|condition| condition.message)
     }
 
@@ -164,7 +168,7 @@ impl Member {
             let message = format!(
                 "it has reached its limit of {most} client connections and rejects new ones; close some, or raise limits.client_connections"
             );
-            self.unhealthy("client_connections_full", message)
+            self.unhealthy(CONNECTIONS_FULL, message)
         })
     }
 }

@@ -98,10 +98,13 @@ impl PeerServer {
         let _slot = (purpose != Purpose::Client).then_some(slot);
         if purpose == Purpose::Rpc
             && !is_join_only
-            && let (Some(member), Some(node)) = (cluster.member(), from.node)
+            && let Some(node) = from.node
         {
-            member.rpc.end_backoff(node);
-            member.detector.hear_connection(node, Instant::now());
+            cluster.directory().note_connection_from(node);
+            if let Some(member) = cluster.member() {
+                member.rpc.end_backoff(node);
+                member.detector.hear_connection(node, Instant::now());
+            }
         }
         let serve = async {
             match purpose {

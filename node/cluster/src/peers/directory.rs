@@ -34,12 +34,28 @@ pub struct Directory {
     addresses: RwLock<BTreeMap<NodeId, Address>>,
     /// The accepted process of each node in `addresses` that has announced itself.
     incarnations: watch::Sender<BTreeMap<NodeId, Incarnation>>,
+    /// The nodes that have opened a connection to this process.
+    reached_by: Mutex<std::collections::BTreeSet<NodeId>>,
     duplicates: Mutex<Duplicates>,
     removal: Mutex<RemovalReports>,
     expelled: watch::Sender<Option<Expulsion>>,
 }
 
 impl Directory {
+    /// Records that a node has opened a connection to this process. A new node may not know it yet.
+    pub(crate) fn note_connection_from(&self, node: NodeId) {
+        let mut nodes = self.reached_by.lock();
+        if nodes.len() > 2 * quorate_cluster_config::limits::NODES_MAX as usize {
+            nodes.retain(|node| self.get(*node).is_some());
+        }
+        nodes.insert(node);
+    }
+
+    /// Returns true if a node has opened a connection to this process.
+    pub fn is_reached_by(&self, node: NodeId) -> bool {
+        self.reached_by.lock().contains(&node)
+    }
+
     /// Returns the peer address of a node.
     pub fn get(&self, node: NodeId) -> Option<Address> {
         let registered = self.addresses.read().get(&node).cloned()?;
