@@ -40,7 +40,7 @@ impl HttpService for Checked<HttpClient> {
         // `object_store` takes any other XML document for an empty listing.
         if !head.status.is_success() || !(text.contains("ListBucket") || text.contains("IsTruncated")) {
             let error = failure(&head, &text);
-            return Err(error::wrap(if is_signed { error } else { of_role(&error) }));
+            return Err(error::wrap(if is_signed { error } else { of_role(head.status.as_u16(), &error) }));
         }
         if let Some(value) = element(&text, "IsTruncated") {
             head.extensions.insert(IsTruncated(value.eq_ignore_ascii_case("true")));
@@ -88,10 +88,12 @@ fn kind(status: u16, code: &str) -> ErrorKind {
         "ExpiredToken" | "InvalidToken" | "InvalidTokenId" | "TokenRefreshRequired" => ErrorKind::PermissionDenied,
         "AccessDenied" | "InvalidAccessKeyId" | "SignatureDoesNotMatch" => ErrorKind::PermissionDenied,
         "RequestTimeTooSkewed" | "InvalidObjectState" | "QuotaExceeded" | "NoSuchBucket" => ErrorKind::Other,
+        "NoSuchKey" => ErrorKind::NotFound,
         "NotImplemented" | "InvalidArgument" => ErrorKind::Unsupported,
         _ => match status {
             401 | 403 => ErrorKind::PermissionDenied,
-            404 => ErrorKind::NotFound,
+            // A gateway responds like this while it has no route to the store.
+            404 => ErrorKind::ResourceBusy,
             416 => ErrorKind::UnexpectedEof,
             307 | 408 | 429 | 500.. => ErrorKind::ResourceBusy,
             _ => ErrorKind::Other,
@@ -99,8 +101,12 @@ fn kind(status: u16, code: &str) -> ErrorKind {
     }
 }
 
-/// A machine without a role gets the status 404, which must not be taken for a missing object.
-fn of_role(error: &io::Error) -> io::Error {
-    let kind = if error.kind() == ErrorKind::ResourceBusy { error.kind() } else { ErrorKind::PermissionDenied };
+/// A machine without a role gets the status 404, which a retry does not change.
+fn of_role(status: u16, error: &io::Error) -> io::Error {
+    let kind = if error.kind() == ErrorKind::ResourceBusy && status != 404 {
+        error.kind()
+    } else {
+        ErrorKind::PermissionDenied
+    };
     io::Error::new(kind, format!("cannot get the credentials of the role: {error}"))
 }

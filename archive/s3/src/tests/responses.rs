@@ -29,6 +29,7 @@ async fn each_operation_makes_one_attempt_and_classifies_its_error() {
     for (status, code, kind, part) in [
         (503, "SlowDown", ResourceBusy, "SlowDown: Two lines."),
         (502, "", ResourceBusy, "502 Bad Gateway"),
+        (404, "", ResourceBusy, "404"),
         (429, "", ResourceBusy, "429"),
         (400, "RequestTimeout", ResourceBusy, "RequestTimeout"),
         (307, "TemporaryRedirect", ResourceBusy, "TemporaryRedirect"),
