@@ -6,7 +6,7 @@ name: quorate
 
 x-node: &node
   image: quorate:0.1.2
-  restart: on-failure
+  restart: unless-stopped
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

@@ -22,7 +22,7 @@ use tokio::{
 
 use crate::{Format, Pace};
 
-/// The timeout of one attempt, and the time for which a request is retried while the store is busy.
+/// The default timeout of one attempt, and the time for which a request is retried while the store is busy.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 /// The time for which a request is retried while the store accepts no connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -68,6 +68,11 @@ pub trait Store: Debug + Send + Sync {
 
     /// Deletes an object or an empty directory, if it exists.
     fn delete(&self, name: String) -> BoxFuture<'_, io::Result<()>>;
+
+    /// Returns the timeout of one attempt. A store that ends stalled requests by itself can allow slow ones much more.
+    fn timeout(&self) -> Duration {
+        TIMEOUT
+    }
 }
 
 /// The reason why the archive cannot be used.
@@ -171,7 +176,8 @@ impl Location {
                 let _turn = self.requests.acquire().await;
                 attempt.await
             };
-            let result = timeout(TIMEOUT, in_turn).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()));
+            let result =
+                timeout(self.store.timeout(), in_turn).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()));
             let kind = result.as_ref().err().map(io::Error::kind);
             let result = result.map_err(|error| ArchiveError::Store(format!("{}/{name}", self.url), error.to_string()));
             {

@@ -81,6 +81,10 @@ impl Bucket {
 }
 
 impl Store for Bucket {
+    fn timeout(&self) -> std::time::Duration {
+        stall::TRANSFER_TIME_MAX
+    }
+
     fn put(&self, name: String, data: Bytes) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(async move { self.clients()?.put(self.path(&name)?, data).await })
     }

@@ -1,4 +1,4 @@
-//! Timeouts for requests that make no progress. A transfer may take any time while its bytes move.
+//! Timeouts for requests that make no progress. A transfer may take much longer while its bytes move.
 
 use std::{
     collections::VecDeque,
@@ -22,6 +22,8 @@ use crate::response::is_listing;
 
 /// The idle timeout of the first attempt of a small request.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(4);
+/// The timeout of a request that makes progress.
+pub(crate) const TRANSFER_TIME_MAX: Duration = Duration::from_secs(30 * 60);
 const DOUBLINGS_MAX: usize = 3;
 const HISTORY_COUNT_MAX: usize = 256;
 

@@ -20,7 +20,7 @@ const BLOCKS_WRITES: [&str; 7] = [
 /// The health of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Health {
-    /// True if clients can read and write, and still could after the loss of one node.
+    /// True if clients can read and write, and all replicas are in sync.
     pub healthy: bool,
     /// A one-sentence summary: either that the cluster is healthy, or its most severe problem.
     pub summary: String,
