@@ -385,3 +385,22 @@ fn nothing_is_left_unfinished() {
     }
     assert!(found.is_empty(), "{found:#?}");
 }
+
+#[test]
+fn no_decision_depends_on_the_text_of_an_error() {
+    // The errors of rustls have no type for one case.
+    let exempt = ["chaos-tests/", "sdk/released/", "sdk/protocol/src/tls/client_certificate.rs"];
+    let mut found = Vec::new();
+    for (path, text) in sources() {
+        let path = path.strip_prefix(root()).unwrap().to_str().unwrap();
+        if !path.contains("/src/") || path.contains("/tests") || exempt.iter().any(|exempt| path.starts_with(exempt)) {
+            continue;
+        }
+        let code: String = text.split("mod tests {").next().unwrap().split_whitespace().collect();
+        for subject in ["to_string()", "reason", "message", "error", "why"] {
+            let calls = ["contains", "starts_with", "ends_with"].map(|method| format!("{subject}.{method}("));
+            found.extend(calls.into_iter().filter(|call| code.contains(call)).map(|call| format!("{path}: {call}")));
+        }
+    }
+    assert!(found.is_empty(), "use a typed cause, such as FailureKind: {found:#?}");
+}

@@ -83,13 +83,6 @@ async fn show_progress(
     }
 }
 
-/// Returns true if a condition stops a restore, unless it names only other topics before its reason.
-fn is_obstacle(kind: &str, message: &str, topic: Option<&TopicName>) -> bool {
-    let named = message.split(':').next().unwrap_or_default().replace(',', " ");
-    ["restore_failed", "restore_waiting"].contains(&kind)
-        && topic.is_none_or(|topic| !named.contains("topic ") || named.contains(&format!("topic {topic} ")))
-}
-
 /// Waits until one topic is restored, or all. Fails if a node keeps reporting that it cannot continue.
 pub(crate) async fn wait_for_restores(
     context: &Context,
@@ -102,7 +95,7 @@ pub(crate) async fn wait_for_restores(
         loop {
             sleep(FAILURE_TIME).await;
             let mut conditions = client.conditions().await.unwrap_or_default().into_iter();
-            match conditions.find(|found| is_obstacle(&found.kind, &found.message, topic)) {
+            match conditions.find(|found| found.stops_restore(topic)) {
                 Some(found) if was_failing => {
                     return Failure::message(format!(
                         "the restore is not complete: {}; it continues once that is fixed, or delete the topic and restore another point",
@@ -114,21 +107,4 @@ pub(crate) async fn wait_for_restores(
         }
     };
     tokio::select! { done = show_progress(context, client, topic, wait) => done, failure = failure => Err(failure), }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_failure_of_another_topic_is_ignored() {
-        let stops = |what| {
-            is_obstacle(
-                "restore_failed",
-                &format!("it cannot restore {what}, and keeps trying: why"),
-                "b".parse().ok().as_ref(),
-            )
-        };
-        assert_eq!(["topic a, topic b", "topic b2", "a replica"].map(stops), [true, false, true]);
-    }
 }

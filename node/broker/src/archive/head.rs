@@ -92,8 +92,11 @@ impl Head {
             }
             match needs.chunk_error.as_ref().filter(|error| error.is_damage()) {
                 Some(error) if needs.has_lost_released() => {
-                    let next =
-                        needs.chunks.iter().skip_while(|chunk| !error.to_string().contains(&chunk.name.text())).nth(1);
+                    let next = needs
+                        .chunks
+                        .iter()
+                        .skip_while(|chunk| !error.object().is_some_and(|url| url.contains(&chunk.name.text())))
+                        .nth(1);
                     let (index, end) =
                         (partition.index, next.map_or(needs.track.chain.end.offset, |next| next.name.offset));
                     let place = |topic: &TopicRow| {

@@ -139,7 +139,7 @@ impl ArchiveService {
                 if let Err(why) = self.restore_offsets_of(&member, row, left.entry(row.topic)).await {
                     failure = state
                         .topic(row.topic)
-                        .map(|topic| format!("topic {} waits for the offsets of its groups: {why}", topic.name));
+                        .map(|topic| quorate_protocol::Condition::restore_waiting_message(&topic.name, &why));
                     sleep(RETRY_PAUSE).await;
                 }
             }

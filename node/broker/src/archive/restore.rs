@@ -12,7 +12,7 @@ use quorate_cluster_config::{Name, PartitionId, TopicName};
 use quorate_coordinator::CoordinatorState;
 use quorate_metadata::{MetadataCommand, RestoreRow, RestoreSource};
 use quorate_node_cluster::{LeaderTicks, Member, every};
-use quorate_protocol::coordinator_of;
+use quorate_protocol::{Condition, coordinator_of};
 use quorate_raft::{LogRestore, ReplicaRecord};
 use quorate_record::ProducerStamp;
 use tokio::time::{Instant, sleep};
@@ -22,8 +22,6 @@ use crate::{coordinators::rows::batches, locate::find_led, system_topic::MAJORIT
 
 const INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
-/// The number of topics that the report of a failure names.
-const NAMED_MAX: usize = 8;
 /// The number of logs that are built concurrently.
 const BUILT_AT_ONCE: usize = 8;
 /// Each of them downloads this many bytes of chunks concurrently, or one larger chunk. Small ones count as the minimum.
@@ -78,20 +76,12 @@ impl ArchiveService {
                 let partitions: BTreeSet<_> = jobs.iter().map(|job| job.partition).collect();
                 if let Err(why) = self.restore_from(&member, source, jobs).await {
                     let left = member.replicas.restoring().into_iter().filter(|(id, _)| partitions.contains(id));
-                    topics.extend(left.filter_map(|(id, _)| Some(format!("topic {}", state.topic(id.topic)?.name))));
+                    topics.extend(left.filter_map(|(id, _)| Some(state.topic(id.topic)?.name.clone())));
                     failure = Some(why);
                 }
             }
             let has_failed = failure.is_some();
-            // The CLI looks for the name of its topic.
-            let what = match topics.len() {
-                1..=NAMED_MAX => Vec::from_iter(topics).join(", "),
-                _ => "a replica".to_owned(),
-            };
-            member.set_notice(
-                "restore_failed",
-                failure.map(|why| format!("it cannot restore {what}, and keeps trying: {why}")),
-            );
+            member.set_notice("restore_failed", failure.map(|why| Condition::restore_failed_message(&topics, &why)));
             if has_failed {
                 sleep(RETRY_PAUSE).await;
             }
