@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Checks the scripts of the repository: shell with shellcheck, Python with ruff, and Python that is not a test with mypy.
+# Checks the scripts of the repository: shell with shellcheck, Go with gofmt and go vet, Python with ruff, and Python that is not a
+# test with mypy.
 #
 #   scripts/lint.sh TARGET_DIR
 #
@@ -9,13 +10,15 @@ tools=$(mkdir -p "$1" && cd "$1" && pwd)/lint
 cd "$(dirname "$0")/.."
 requirements=(ruff==0.17.8 mypy==2.5.0)
 
-shell=() python=() typed=()
+shell=() go=() python=() typed=()
 while IFS= read -r -d '' file; do
     if [ ! -f "$file" ] || grep -qxF -- "$file" scripts/lint-exempt.txt; then continue; fi
     first_line=
     case ${file##*/} in *.*) ;; *) IFS= read -r first_line <"$file" || true ;; esac
     if [[ $file == *.sh || $file == *.bash || $first_line =~ ^#!.*[/\ ](ba|da)?sh($|\ ) ]]; then
         shell+=("$file")
+    elif [[ $file == *.go ]]; then
+        go+=("$file")
     elif [[ $file == *.py || $first_line =~ ^#!.*python ]]; then
         python+=("$file")
         [[ /$file =~ /(tests/|test_[^/]*$|conftest\.py$) ]] || typed+=("$file")
@@ -28,6 +31,23 @@ if command -v shellcheck >/dev/null; then
 else
     echo "shellcheck is not installed, so ${#shell[@]} shell scripts were not checked (Debian: apt-get install shellcheck)" >&2
     [ -z "${CI:-}" ]
+fi
+
+# Only this module is vetted, because the others would download and compile Kafka clients and a NATS server.
+module=chaos-tests/linearizability
+# The package iter is new in Go 1.23, which the module needs.
+if go list iter >/dev/null 2>&1; then
+    unformatted=$("$(go env GOROOT)/bin/gofmt" -l "${go[@]}")
+    [ -z "$unformatted" ] || { echo "Go files are not formatted; run gofmt -w ${unformatted//$'\n'/ }" >&2 && exit 1; }
+    echo "gofmt: ${#go[@]} files passed"
+    if go -C $module mod download; then
+        go -C $module vet ./...
+        echo "go vet: $module passed"
+    else
+        echo "skipped: go vet (Porcupine could not be downloaded)"
+    fi
+else
+    echo "skipped: gofmt and go vet (Go 1.23 or later is not installed)"
 fi
 
 if [ ${#python[@]} -eq 0 ]; then exit 0; fi

@@ -1,8 +1,8 @@
 # The long tier of the tests, which CONTRIBUTING.md describes. Included by the Makefile.
 
 # Each part runs alone, too. The workflow in .github/workflows/long.yml gets them from `make long-parts`.
-LONG_PARTS := seeds planted test-late test-real-time chaos-full-rate optimized-demo released mixed-versions all-clients \
-	check-targets from-git sdk-packages packaging artifacts
+LONG_PARTS := seeds planted test-late test-real-time chaos-full-rate linearizability optimized-demo released mixed-versions \
+	all-clients check-targets from-git sdk-packages packaging artifacts
 
 .PHONY: long long-parts $(LONG_PARTS) soak
 
@@ -35,6 +35,10 @@ test-real-time:
 chaos-full-rate: librdkafka-path
 	$(CARGO) build $(SIMULATOR) $(LIBRDKAFKA)
 	@$(MAKE) --no-print-directory chaos CHAOS="$(TARGET)/simulation/quorate-chaos"
+
+linearizability: librdkafka-path
+	$(CARGO) build $(SIMULATOR) $(LIBRDKAFKA)
+	@chaos-tests/linearizability/check.sh "$(TARGET)" $(SEED)
 
 optimized-demo: optimized
 	@work=$$(mktemp -d); BASE_PORT=17101 scripts/demo.sh "$(OPTIMIZED)" "$$work"; status=$$?; \

@@ -42,7 +42,7 @@ jobs:
           # The releases are built from their commits.
           fetch-depth: 0
       - uses: ./.github/actions/debian
-      - if: matrix.part == 'all-clients' || matrix.part == 'packaging'
+      - if: matrix.part == 'all-clients' || matrix.part == 'linearizability' || matrix.part == 'packaging'
         uses: actions/setup-go@v6
         with:
           go-version: stable

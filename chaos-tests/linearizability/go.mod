@@ -1,0 +1,5 @@
+module quorate/linearizability
+
+go 1.23
+
+require github.com/anishathalye/porcupine v1.3.1
