@@ -173,7 +173,7 @@ impl Location {
         loop {
             let attempt = request();
             let in_turn = async {
-                let _turn = self.requests.acquire().await;
+                let _turn = timeout(TIMEOUT, self.requests.acquire()).await?;
                 attempt.await
             };
             let result =

@@ -6,6 +6,14 @@ use rustix::io::Errno;
 
 use crate::Shortage;
 
+/// File systems report damage to their own structures with the last two.
+const OF_DEVICE: &[Errno] = &[
+    Errno::IO,
+    Errno::BADMSG,
+    #[cfg(target_os = "linux")]
+    Errno::UCLEAN,
+];
+
 /// The cause of a storage error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -46,7 +54,7 @@ impl FailureKind {
         match error.kind() {
             io::ErrorKind::NotFound => Self::Missing,
             io::ErrorKind::Unsupported => Self::OtherFormat,
-            _ if Errno::from_io_error(error) == Some(Errno::IO) => Self::Device,
+            _ if Errno::from_io_error(error).is_some_and(|code| OF_DEVICE.contains(&code)) => Self::Device,
             _ => Shortage::of(error).map_or(Self::Other, Self::Shortage),
         }
     }
@@ -81,6 +89,7 @@ mod tests {
             (FailureKind::Missing.with(text).into(), FailureKind::Missing),
             (FailureKind::Corrupt.with("").into(), FailureKind::Corrupt),
             (Errno::IO.into(), FailureKind::Device),
+            (Errno::BADMSG.into(), FailureKind::Device),
             (Errno::NOENT.into(), FailureKind::Missing),
             (Errno::ACCESS.into(), FailureKind::Other),
             (Errno::DQUOT.into(), FailureKind::Shortage(Shortage::Room)),

@@ -49,7 +49,7 @@ pub use inspect::{
     CheckpointSummary, Damage, FrameCounts, InspectOptions, InspectedFrame, Inspection, NextOpen, SegmentInspection,
     SegmentSpan, SegmentState, SideFile, Tail, inspect,
 };
-pub use journal::{JournalOptions, JournalRecovery, journal_exists, journal_is_needed, recover_journal};
+pub use journal::{JournalOptions, JournalRecovery, journal_is_needed, recover_journal};
 pub use log::{Log, LogOptions, ReadPlan, ReadStart, SegmentInfo};
 pub use read::{ColdRead, RecordTime, TimeLookup, TimeLookupStep, TimedRecord, record_timestamps};
 pub use recover::{Opened, RecoveredEntry, Recovery};

@@ -104,14 +104,24 @@ impl Connector {
         self.socket.as_ref().map_or_else(|| address.to_string(), |path| path.display().to_string())
     }
 
+    /// Waits for a lookup of the host that is not older than `since`, if connections need one.
+    pub(crate) async fn resolve(
+        &self,
+        address: &Address,
+        since: Instant,
+        deadline: Instant,
+    ) -> Result<(), CallFailure> {
+        if self.socket.is_some() || self.dialer.is_some() {
+            return Ok(());
+        }
+        let limit = LOOKUP_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
+        await_addresses(address, since, limit)
+            .await
+            .map_err(|error| CallFailure::Unreachable(format!("{address}: {error}")))
+    }
+
     /// Connects, performs the handshake and logs in.
     pub(crate) async fn connect(&self, address: &Address, deadline: Instant) -> Result<Open, CallFailure> {
-        if self.socket.is_none() && self.dialer.is_none() {
-            let limit = LOOKUP_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
-            await_addresses(address, limit)
-                .await
-                .map_err(|error| CallFailure::Unreachable(format!("{address}: {error}")))?;
-        }
         let now = Instant::now();
         let is_secured = self.tls.is_some() || self.login.is_some() || self.dialer.is_some();
         let wait_max = CONNECT_TIMEOUT + if is_secured { SECURITY_TIMEOUT } else { Duration::ZERO };

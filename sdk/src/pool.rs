@@ -26,6 +26,7 @@ pub(crate) struct Pool {
     pub(crate) connector: Connector,
     /// The cluster of the first connection. It never changes.
     cluster: OnceLock<ClusterId>,
+    created: Instant,
     slots: Slots,
     second_slots: Slots,
 }
@@ -63,7 +64,13 @@ struct RecentFailure {
 
 impl Pool {
     pub(crate) fn new(connector: Connector) -> Self {
-        Self { connector, cluster: OnceLock::new(), slots: Mutex::default(), second_slots: Mutex::default() }
+        Self {
+            connector,
+            cluster: OnceLock::new(),
+            created: Instant::now(),
+            slots: Mutex::default(),
+            second_slots: Mutex::default(),
+        }
     }
 
     /// The connection to `node` at `address`, or to any node there. Callers that need the same new connection wait for one attempt to
@@ -128,6 +135,7 @@ impl Pool {
         node: Option<NodeId>,
         deadline: Instant,
     ) -> Result<Connection, CallFailure> {
+        self.connector.resolve(address, self.created, deadline).await?;
         let attempt = ConnectAttempt::begin(address);
         let connection = Connection::open(address, &self.connector, deadline).await?;
         let found = self.verify(&connection, address, deadline).await?;

@@ -109,6 +109,9 @@ async fn a_node_does_not_start_with_a_part_that_is_empty_old_or_foreign() {
         assert_refused(&mut cluster, &old, part, "is older than store/").await;
         assert_refused(&mut cluster, &foreign.nodes[0].data_dir, part, "belongs to cluster").await;
     }
+    // As an earlier release has left it.
+    fs::copy(old.join("journal/current"), empty.join("journal/current")).unwrap();
+    assert_refused(&mut cluster, &empty, "journal", "mount").await;
     assert_refused(&mut cluster, &old, "store", "is newer than store/").await;
     assert_nothing_is_lost(&mut cluster).await;
 }
@@ -123,6 +126,6 @@ async fn the_journal_can_move_to_a_new_disk_after_a_clean_shutdown() {
     fs::remove_dir_all(&journal).unwrap();
     fs::create_dir(&journal).unwrap();
     let reason = refusal(&mut cluster.nodes[0]).await;
-    fs::write(journal.join(reason.split(' ').find(|word| word.ends_with("-stamp")).unwrap()), "").unwrap();
+    fs::write(journal.join(reason.split([' ', ')']).find(|word| word.ends_with("-stamp")).unwrap()), "").unwrap();
     assert_nothing_is_lost(&mut cluster).await;
 }

@@ -200,12 +200,6 @@ fn read_current(vfs: &dyn Vfs, directory: &Path) -> io::Result<Option<Current>> 
     Current::decode(&bytes).map(Some).map_err(|failure| unusable(&path, &failure, ADVICE))
 }
 
-/// Returns true if `directory` has a journal, which may be empty or unreadable.
-#[must_use]
-pub fn journal_exists(vfs: &dyn Vfs, directory: &Path) -> bool {
-    !matches!(read_current(vfs, directory), Ok(None))
-}
-
 /// Returns true if the journal in `directory` may hold writes that the logs lack: the node is running, it was not shut
 /// down cleanly, or replay failed for a log. Also returns true if the journal is unreadable.
 #[must_use]

@@ -49,7 +49,8 @@ pub(super) fn read(vfs: &dyn Vfs, directory: &Path, root: &Path) -> io::Result<L
 fn read_all(vfs: &dyn Vfs, directory: &Path) -> io::Result<Logs> {
     let mut logs = Logs::new();
     if let Some(file) = JournalFile::open(vfs, directory.join(REFUSED), ADVICE)? {
-        collect(file, &mut logs)?;
+        // Damage here affects only the marked logs, so it must not count as corruption of the node's journal.
+        collect(file, &mut logs).map_err(|error| io::Error::new(error.kind(), error.to_string()))?;
     }
     Ok(logs)
 }
@@ -62,7 +63,9 @@ fn is_marked(vfs: &dyn Vfs, log: &Path) -> bool {
 /// Replays the saved writes again. Other logs may be open, because a marked one cannot be.
 pub(crate) fn retry_replay(options: &JournalOptions) -> io::Result<()> {
     let root = options.directory.parent().unwrap_or(&options.directory);
-    let logs = Vec::from_iter(read(&*options.vfs, &options.directory, root)?);
+    let mut logs = Vec::from_iter(read_all(&*options.vfs, &options.directory)?);
+    // A marker that cannot be read may not exist.
+    logs.retain(|(log, _)| matches!(why_incomplete(&*options.vfs, &root.join(log)), Ok(Some(_))));
     replay(&*options.vfs, root, &logs)?;
     discard_obsolete(options)
 }

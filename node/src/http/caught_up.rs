@@ -47,10 +47,9 @@ pub(super) fn missing(member: &Member) -> Option<String> {
     }
     let others = member.peer_statuses.up();
     // Nothing lags in a quiet cluster, even if no leader can send entries to this node.
-    if let Some(other) = others.iter().find(|other| !member.directory.is_reached_by(other.node)) {
+    if let Some(other) = member.unreached_by() {
         return Some(format!(
-            "node {} has not connected to this node yet; if this lasts, check that it can resolve and reach the advertised peer address",
-            other.node
+            "node {other} has not connected to this node yet; if this lasts, check that it can resolve and reach the advertised peer address"
         ));
     }
     let stays = member.metadata.state().node(member.identity.node).is_some_and(|row| row.leaving.is_none());

@@ -1,7 +1,7 @@
 //! Name resolution for resolvers that are slow, down or out of date, and for names that stand for several servers.
 //!
 //! Each connection starts a lookup, but waits for it only briefly if the name has been resolved before. A lookup outlives its callers,
-//! so a late result serves their next attempt. Old addresses are safe to use, because each connection verifies its peer.
+//! so a late result serves their next attempt. Old addresses are safe to use, because each connection to a node verifies it.
 
 use std::{
     collections::BTreeMap,
@@ -36,6 +36,8 @@ pub(crate) struct Name(watch::Sender<State>);
 struct State {
     /// The result of the last successful lookup.
     addresses: Vec<SocketAddr>,
+    /// The time at which it finished.
+    found_at: Option<Instant>,
     /// The error of the last lookup that failed.
     error: Option<io::Error>,
     /// The start of the last lookup.
@@ -45,6 +47,12 @@ struct State {
     connected: Option<SocketAddr>,
     /// The addresses at which a handshake has failed, in that order.
     rejected: Vec<SocketAddr>,
+}
+
+impl State {
+    fn has_addresses(&self, since: Option<Instant>) -> bool {
+        self.found_at.is_some() && self.found_at >= since
+    }
 }
 
 impl Name {
@@ -64,6 +72,7 @@ impl Name {
     /// Returns the addresses in the order in which to try them. `look_up` blocks.
     async fn resolve(
         self: &Arc<Self>,
+        since: Option<Instant>,
         limit: Duration,
         look_up: impl FnOnce() -> io::Result<Vec<SocketAddr>> + Send + 'static,
     ) -> io::Result<Vec<SocketAddr>> {
@@ -72,7 +81,7 @@ impl Name {
         let is_first = self.0.send_if_modified(|state| {
             let is_first = !std::mem::replace(&mut state.is_looking_up, true);
             let began = *state.began.insert(state.began.filter(|_| !is_first).unwrap_or(now));
-            if !state.addresses.is_empty() {
+            if state.has_addresses(since) {
                 until = until.min(began + REFRESH_WAIT);
             }
             is_first
@@ -91,7 +100,7 @@ impl Name {
         let mut addresses = state.addresses.clone();
         addresses.sort_by_key(|address| state.rejected.iter().position(|rejected| rejected == address));
         match &state.error {
-            _ if !addresses.is_empty() => Ok(addresses),
+            _ if state.has_addresses(since) => Ok(addresses),
             Some(error) if !is_late => Err(io::Error::new(error.kind(), error.to_string())),
             _ => Err(io::Error::new(
                 ErrorKind::TimedOut,
@@ -111,6 +120,7 @@ impl Name {
                 Ok(found) => {
                     state.rejected.retain(|rejected| found.contains(rejected));
                     state.addresses = interleaved(found);
+                    state.found_at = Some(Instant::now());
                 }
                 Err(error) => state.error = Some(error),
             }
@@ -124,23 +134,29 @@ impl Name {
 
 /// Returns the IP addresses of a host, in the order in which to try them.
 pub(crate) async fn resolve(address: &Address, limit: Duration) -> io::Result<Vec<SocketAddr>> {
-    let owned = address.clone();
-    let look_up = move || Ok((owned.host(), owned.port()).to_socket_addrs()?.collect());
+    let look_up = lookup_of(address);
     match Name::of(address) {
-        Some(name) => name.resolve(limit, look_up).await,
+        Some(name) => name.resolve(None, limit, look_up).await,
         None => look_up(),
     }
 }
 
-/// Waits until the addresses of a host are known, so that a slow lookup does not use up the timeout of a connection.
+/// Waits until a lookup of a host has succeeded at or after `since`, so that a slow one does not use up the timeout of a connection.
+/// A new client must not use older addresses: they may be those of the cluster that its own has replaced.
 ///
 /// # Errors
-/// If the name has never been resolved, and cannot be within `limit`.
-pub async fn await_addresses(address: &Address, limit: Duration) -> io::Result<()> {
-    if Name::of(address).is_some_and(|name| name.0.borrow().addresses.is_empty()) {
-        resolve(address, limit).await?;
+/// If the lookup fails, or does not finish within `limit`.
+pub async fn await_addresses(address: &Address, since: std::time::Instant, limit: Duration) -> io::Result<()> {
+    let since = Some(since.into());
+    if let Some(name) = Name::of(address).filter(|name| !name.0.borrow().has_addresses(since)) {
+        name.resolve(since, limit, lookup_of(address)).await?;
     }
     Ok(())
+}
+
+fn lookup_of(address: &Address) -> impl FnOnce() -> io::Result<Vec<SocketAddr>> + Send + use<> {
+    let address = address.clone();
+    move || Ok((address.host(), address.port()).to_socket_addrs()?.collect())
 }
 
 /// An attempt to reach one server by a name that may stand for several. Unless it [succeeds](Self::succeed), the next connection tries
@@ -219,20 +235,22 @@ mod tests {
     async fn a_late_result_is_kept_and_serves_while_the_resolver_is_slow_or_down() {
         let name = Arc::new(Name::default());
         let down = || Err(io::Error::other("it is down"));
-        assert_eq!(name.resolve(LOOKUP_TIMEOUT, down).await.unwrap_err().to_string(), "it is down");
+        assert_eq!(name.resolve(None, LOOKUP_TIMEOUT, down).await.unwrap_err().to_string(), "it is down");
         let mut known = Err(ErrorKind::TimedOut);
         for (limit, found) in [(Duration::ZERO, "127.0.0.1:1"), (LOOKUP_TIMEOUT, "127.0.0.2:1")] {
             let (respond, response) = mpsc::channel();
             assert_eq!(
-                name.resolve(limit, move || response.recv().unwrap()).await.map_err(|error| error.kind()),
+                name.resolve(None, limit, move || response.recv().unwrap()).await.map_err(|error| error.kind()),
                 known
             );
             respond.send(Ok(addresses(found))).unwrap();
             until_finished(&name).await;
             known = Ok(addresses(found));
-            assert_eq!(name.resolve(LOOKUP_TIMEOUT, down).await.map_err(|error| error.kind()), known);
+            assert_eq!(name.resolve(None, LOOKUP_TIMEOUT, down).await.map_err(|error| error.kind()), known);
             until_finished(&name).await;
         }
+        let later = Instant::now() + Duration::from_secs(1);
+        assert!(name.resolve(Some(later), LOOKUP_TIMEOUT, down).await.is_err(), "a new client gets no old addresses");
     }
 
     #[tokio::test]
@@ -241,8 +259,10 @@ mod tests {
         let mut tried = Vec::new();
         for succeeds in [false, true, false, false, false] {
             let attempt = ConnectAttempt(Some(name.clone()));
-            let first =
-                name.resolve(LOOKUP_TIMEOUT, || Ok(addresses("127.0.0.1:1 127.0.0.1:2 127.0.0.1:3"))).await.unwrap()[0];
+            let first = name
+                .resolve(None, LOOKUP_TIMEOUT, || Ok(addresses("127.0.0.1:1 127.0.0.1:2 127.0.0.1:3")))
+                .await
+                .unwrap()[0];
             name.note_connection(first);
             tried.push(first.port());
             if succeeds {

@@ -8,7 +8,7 @@
 //! replicas/.CLUSTER-NODE-GENERATION.stamp
 //! key 'n' 's' ('j' or 'r')   value: the lowest and the highest generation that the stamp may have, u64 big-endian each
 //! ```
-//! A directory with data but without a stamp is accepted: an earlier release has written it, or an operator has deleted the stamp.
+//! Generation 0 stands for no stamp, as in a new node or one that an earlier release has run.
 
 #[cfg(test)]
 mod tests;
@@ -16,12 +16,12 @@ mod tests;
 use std::{
     io::{self, ErrorKind},
     ops::RangeInclusive,
-    path::{Path, PathBuf},
+    path::PathBuf,
     sync::Arc,
 };
 
 use quorate_cluster_config::{ClusterId, NodeId};
-use quorate_log_engine::{Shortage, Vfs, journal_exists, journal_is_needed};
+use quorate_log_engine::{Shortage, Vfs, journal_is_needed};
 use quorate_raft::{FAMILY_NODE, KvBatch, KvError, KvStore};
 
 use super::{DataDirError, JOURNAL, REPLICAS};
@@ -107,54 +107,58 @@ pub struct Stamps {
 }
 
 impl Stamps {
-    /// Checks the directories, and changes nothing. `journal_was_active` is true unless the store has recorded a clean shutdown.
+    /// Checks the directories without changing them. `journal_was_active` is true unless the store has recorded a clean shutdown.
     ///
     /// # Errors
     /// If one belongs to another node, is older or newer than the store, or is an empty mount point.
     pub fn verify(&self, journal_was_active: bool) -> Result<(), StampError> {
         self.verify_part(&OF_REPLICAS)?;
         let journal = self.root.join(JOURNAL);
-        if journal_was_active || journal_is_needed(&*self.vfs, &journal) {
-            return self.verify_part(&OF_JOURNAL);
+        if !journal_was_active && !self.vfs.directory_exists(&journal) {
+            // An operator may delete a closed journal. The new one has no stamp at first.
+            return match self.generations(&OF_JOURNAL)?.into_inner() {
+                (0, _) => Ok(()),
+                (_, highest) => Ok(self.save(&[(&OF_JOURNAL, 0..=highest)])?),
+            };
         }
-        if !self.uses_journal || !self.vfs.directory_exists(&journal) {
-            return Ok(());
+        if journal_was_active || self.uses_journal || journal_is_needed(&*self.vfs, &journal) {
+            self.verify_part(&OF_JOURNAL)?;
         }
-        let generation = *self.generations(&OF_JOURNAL)?.start();
-        if generation > 0 && self.find(&OF_JOURNAL)?.is_empty() && !journal_exists(&*self.vfs, &journal) {
-            let stamp = OF_JOURNAL.name(self.own(generation));
-            return Err(mismatch(
-                &journal,
-                format!(
-                    "it held the journal, but is empty: is its disk mounted? If this is a new disk, create the empty file {stamp} on it"
-                ),
-            ));
-        }
-        self.verify_part(&OF_JOURNAL)
+        Ok(())
     }
 
     fn verify_part(&self, part: &Part) -> Result<(), StampError> {
-        let expected = self.generations(part)?;
-        for found in self.find(part)? {
-            let what = if found != self.own(found.generation) {
-                // A new node starts only without logs, but deleting those may have left the hidden stamp.
-                if *part == OF_REPLICAS && *expected.start() == 0 {
-                    continue;
-                }
-                format!(
-                    "it belongs to cluster {} and node {}, but store/ to cluster {} and node {}",
-                    found.cluster, found.node, self.cluster, self.node
-                )
-            } else if found.generation < *expected.start() {
-                "it is older than store/, so this node has run with another directory in its place".to_owned()
-            } else if found.generation > *expected.end() {
-                "it is newer than store/, so this node has run with another store".to_owned()
+        let (lowest, highest) = self.generations(part)?.into_inner();
+        // A rejoin leaves the hidden stamp, and so may an operator who deletes the logs.
+        let is_left_over = |found: &Stamp| {
+            let is_of_predecessor = found.cluster == self.cluster && found.node < self.node;
+            *part == OF_REPLICAS && lowest == 0 && (self.metadata_log.is_none() || is_of_predecessor)
+        };
+        let describe = |found: &Stamp| {
+            if *found != self.own(found.generation) {
+                let Self { cluster, node, .. } = self;
+                let owner = format!("cluster {} and node {}", found.cluster, found.node);
+                (!is_left_over(found))
+                    .then(|| format!("it belongs to {owner}, but store/ to cluster {cluster} and node {node}"))
+            } else if found.generation < lowest {
+                Some("it is older than store/, so this node has run with another directory in its place".to_owned())
             } else {
-                continue;
-            };
-            return Err(mismatch(&self.root.join(part.directory), format!("{what} (stamp {})", part.name(found))));
-        }
-        Ok(())
+                (found.generation > highest)
+                    .then(|| "it is newer than store/, so this node has run with another store".to_owned())
+            }
+        };
+        let problem = match &self.find(part)?[..] {
+            [] => (lowest > 0).then(|| {
+                "it is missing, empty, or not the directory that this node last used: is its disk mounted?".to_owned()
+            }),
+            found => found.iter().find_map(describe),
+        };
+        let Some(problem) = problem else { return Ok(()) };
+        let source = io::Error::new(
+            ErrorKind::InvalidData,
+            format!("{problem} (expected the stamp {})", part.name(self.own(highest))),
+        );
+        Err(DataDirError::Io { path: self.root.join(part.directory), source }.into())
     }
 
     /// Advances the generation of verified directories. A crash at any point leaves stamps that [`verify`](Self::verify) accepts.
@@ -208,7 +212,6 @@ impl Stamps {
         replace().map_err(|source| DataDirError::Io { path: directory.clone(), source })
     }
 
-    /// Generation 0 stands for no stamp.
     fn generations(&self, part: &Part) -> Result<RangeInclusive<u64>, KvError> {
         let Some(value) = self.store.get(&part.key)? else { return Ok(0..=0) };
         match value.as_chunks() {
@@ -226,8 +229,4 @@ impl Stamps {
         self.store.write(batch)?;
         self.store.flush()
     }
-}
-
-fn mismatch(directory: &Path, what: String) -> StampError {
-    DataDirError::Io { path: directory.to_owned(), source: io::Error::new(ErrorKind::InvalidData, what) }.into()
 }

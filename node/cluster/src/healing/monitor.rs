@@ -13,6 +13,7 @@ use quorate_raft::{RaftReplica, Role, every};
 use tokio::{task::JoinSet, time::Instant};
 
 use super::{
+    controller::HELD,
     holds, probe,
     rebuilds::PAUSED,
     verdict::{self, Evidence, STALLED_AFTER, Verdict},
@@ -134,6 +135,9 @@ fn abdicate(replica: &RaftReplica, reliable: &BTreeMap<NodeId, Vitals>) {
 fn report(member: &Member, before: &Vitals, now: &Vitals) {
     if (before.fitness, before.is_withdrawn) == (now.fitness, now.is_withdrawn) {
         return;
+    }
+    if !now.is_withdrawn {
+        member.set_notice(HELD, None);
     }
     let (fitness, cause, withdrawn) = (now.fitness.name(), &now.cause, now.is_withdrawn);
     match now.fitness.is_unfit() {

@@ -34,6 +34,12 @@ impl Member {
         self.directory.nodes().into_iter().map(|node| (node, of(node))).collect()
     }
 
+    /// Returns a working node that has not connected to this process. One whose storage has failed may never learn of a new node.
+    pub fn unreached_by(&self) -> Option<NodeId> {
+        let mut others = self.directory.nodes().into_iter().filter(|node| *node != self.identity.node);
+        others.find(|node| self.fitness_of(*node).stores_records() && !self.directory.is_reached_by(*node))
+    }
+
     /// Returns true if the disk of any node is known to be full.
     pub fn knows_full_disk(&self) -> bool {
         self.space.is_low()

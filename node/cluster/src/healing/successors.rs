@@ -27,7 +27,11 @@ impl Cluster {
         }
         let node = member.identity.node;
         match hold(member, &Outlook::of(self, member, &member.metadata.state()), node) {
-            Some(why) => report_hold(member, node, &why),
+            // If its metadata replica has stopped, it does not learn that the hold has ended.
+            Some(why) => member.set_notice(
+                HELD,
+                Some(format!("{}; then restart this node, unless it exits by itself", describe_hold(&why))),
+            ),
             None => {
                 let reason =
                     format!("{error}; start the node again, and it sets its data aside and rejoins the cluster");
@@ -63,7 +67,8 @@ impl Cluster {
                 )));
             }
             if let Some(why) = hold(member, &outlook, old).or_else(|| may_be_running(member, &outlook, old)) {
-                report_hold(member, old, &why);
+                let action = Action { node: old, kind: Some(HELD), message: describe_hold(&why) };
+                member.healing.rejoins.lock().insert(old, (Instant::now(), action));
                 return Err(PeerFailure::Refused(why));
             }
         }
@@ -76,9 +81,8 @@ impl Cluster {
     }
 }
 
-fn report_hold(member: &Member, node: NodeId, why: &str) {
-    let message = format!("its data is corrupt, and it cannot rejoin yet, because {why}");
-    member.healing.rejoins.lock().insert(node, (Instant::now(), Action { node, kind: Some(HELD), message }));
+fn describe_hold(why: &str) -> String {
+    format!("its data is corrupt, and it cannot rejoin yet, because {why}")
 }
 
 /// Returns a reason to wait unless node `old` is down: the damaged directory may be a copy.

@@ -68,7 +68,7 @@ fn few_replicas(state: &MetadataState) -> Option<String> {
     let is_exposed = |topic: &&TopicRow| (topic.config.replication_factor as usize) < enough && !topic.name.is_system();
     let names = list(state.topics().filter(is_exposed).map(|topic| &topic.name))?;
     Some(format!(
-        "the loss of one node would stop {names}, and with one replica, the loss of a disk also loses records; see `quorate topic alter TOPIC --replication-factor 3`"
+        "the loss of one node would stop {names}, and with one replica, the loss of a disk also loses records; see `quorate topic alter TOPIC --replication-factor {enough}`"
     ))
 }
 

@@ -52,7 +52,7 @@ impl Directory {
     }
 
     /// Returns true if a node has opened a connection to this process.
-    pub fn is_reached_by(&self, node: NodeId) -> bool {
+    pub(crate) fn is_reached_by(&self, node: NodeId) -> bool {
         self.reached_by.lock().contains(&node)
     }
 
