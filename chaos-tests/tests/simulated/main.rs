@@ -77,10 +77,10 @@ async fn wait_until_idle(client: &Client) {
     until("all tasks have finished", WITHIN, idle).await;
 }
 
-/// Waits until no node reports a condition.
+/// Waits until no node reports a condition, apart from topics that the test has given few replicas.
 async fn wait_for_no_conditions(client: &Client) {
     let none = async || match client.conditions().await {
-        Ok(conditions) if conditions.is_empty() => Ok(()),
+        Ok(conditions) if conditions.iter().all(|condition| condition.kind == "few_replicas") => Ok(()),
         other => Err(format!("{other:?}")),
     };
     until("no node reports a condition", WITHIN, none).await;

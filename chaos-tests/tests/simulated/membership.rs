@@ -264,7 +264,9 @@ async fn a_node_given_up_with_the_only_replica_of_a_partition_may_come_back() {
     wait_for_state(&client, 4, NodeState::Down).await;
     client.remove_node(NodeId(4), Some(Departure::Dead)).await.unwrap();
     let told = async || match client.conditions().await.map_err(|error| error.to_string())?.as_slice() {
-        [only] if only.kind == "removal_waits" && only.node == NodeId(4) => Ok(only.message.clone()),
+        [few, waits] if few.kind == "few_replicas" && waits.kind == "removal_waits" && waits.node == NodeId(4) => {
+            Ok(waits.message.clone())
+        }
         others => Err(format!("{others:?}")),
     };
     let message = until("it says what it waits for", WITHIN, told).await;
