@@ -78,13 +78,13 @@ class Running:
 
 
 def free_ports():
-    """The first of three ports for clients. The servers reach each other 100 ports above, and answer HTTP 200 above."""
+    """The first of four ports for clients. The servers reach each other 100 ports above, and answer HTTP 200 above."""
     # Below the ports that systems give to outgoing connections.
     first, last = map(int, os.environ.get("PORTS", "20000-32200").split("-"))
     for _ in range(100):
-        base = random.randrange(first, last - 201)
+        base = random.randrange(first, last - 202)
         try:
-            for port in [*range(base, base + 3), *range(base + 100, base + 103), *range(base + 200, base + 203)]:
+            for port in [*range(base, base + 4), *range(base + 100, base + 104), *range(base + 200, base + 204)]:
                 with socket.socket() as listener:
                     listener.bind((HOST, port))
             return base
