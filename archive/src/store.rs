@@ -69,7 +69,7 @@ pub trait Store: Debug + Send + Sync {
     /// Deletes an object or an empty directory, if it exists.
     fn delete(&self, name: String) -> BoxFuture<'_, io::Result<()>>;
 
-    /// Returns the timeout of one attempt. A store that ends stalled requests by itself can allow slow ones much more.
+    /// Returns the timeout of one attempt. A store with its own timeout for stalls can allow slow requests much more.
     fn timeout(&self) -> Duration {
         TIMEOUT
     }

@@ -30,7 +30,7 @@ impl Cluster {
             // If its metadata replica has stopped, it does not learn that the hold has ended.
             Some(why) => member.set_notice(
                 HELD,
-                Some(format!("{}; then restart this node, unless it exits by itself", describe_hold(&why))),
+                Some(format!("{}; then restart this node if it is still running", describe_hold(&why))),
             ),
             None => {
                 let reason =
