@@ -58,8 +58,9 @@ impl Report {
             // Tests say so when the machine lacks what they need.
             let is_skip = |line: &str| line.starts_with("skipped: ");
             self.incomplete_count += usize::from(output.lines().any(is_skip));
-            let shown = output.lines().filter(|line| self.is_single || is_skip(line));
-            shown.for_each(|line| println!("{line}"));
+            for line in output.lines().filter(|line| self.is_single || is_skip(line)) {
+                println!("{line}{}", if is_skip(line) { format!(" ({suite} {name})") } else { String::new() });
+            }
         }
         let Progress { total, passed, failed, in_virtual_time } = *progress;
         if passed + failed == total {

@@ -212,12 +212,13 @@ async fn delay_adds_to_each_way_and_does_not_limit_the_throughput() {
 
     let began = Instant::now();
     let writing = tokio::spawn(async move { one.write_all(&vec![1; BYTES]).await.map(|()| one) });
-    // With one chunk per round trip, this would need half a minute, and time out.
     let received = receive(&mut two, BYTES).await;
     let took = began.elapsed();
     assert!(received.iter().all(|byte| *byte == 1));
     writing.await.unwrap().unwrap();
     assert!(took >= DELAY, "{took:?}");
+    // One chunk per round trip would take half a minute. In real time, only the deadline of `receive` applies.
+    assert!(took < Duration::from_secs(3) || std::env::var_os("TEST_IN_VIRTUAL_TIME").is_none(), "{took:?}");
 }
 
 #[tokio::test]

@@ -233,8 +233,9 @@ fn write() -> Vec<(PathBuf, Vec<u8>)> {
     writer.disk.contents()
 }
 
+/// Not a check: it writes the fixture once. A later version gets a directory of its own.
 #[test]
-#[ignore = "writes the fixture once; a later version gets a directory of its own"]
+#[ignore]
 fn the_fixture_is_written() {
     let directory = fixture().join("log");
     assert!(!directory.exists(), "{} exists, and what version 1 has written never changes", directory.display());
