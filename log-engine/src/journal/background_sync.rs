@@ -97,14 +97,17 @@ impl DirtySegment {
         self.file.synced_to() >= self.end || self.log.is_closed() && is_gone() || self.settle() || is_gone()
     }
 
-    /// Syncs the segment if it was not synced since. If that fails, poisons the log and returns false.
+    /// Syncs the segment if it was not synced since. Returns false if that fails, and poisons the log, unless it is open and
+    /// only its buffer has found no space. The buffer stays readable, and is written by a later attempt.
     fn settle(&self) -> bool {
         let settled = self.file.settle();
         if let Err(error) = &settled
             && self.log.failure().is_none()
         {
-            let reason = format!("{}: {error}", self.file.path.display());
-            self.log.poison(&reason, Shortage::of(error) == Some(Shortage::Room));
+            let is_full = Shortage::of(error) == Some(Shortage::Room);
+            if !is_full || self.file.has_failed() || self.log.is_closed() {
+                self.log.poison(&format!("{}: {error}", self.file.path.display()), is_full);
+            }
         }
         self.log.evict_synced(&self.file);
         settled.is_ok()

@@ -74,27 +74,43 @@ impl Dirty {
 
     /// Writes the bytes to the segment's file or its buffer. `is_journaled` is true if the journal makes them durable.
     pub(super) fn write(&self, is_journaled: bool, counters: &Counters) -> Result<(), LogFailure> {
-        guarded(&self.log, &self.file, || {
-            let file = self.file.writable()?;
-            counters.count_bytes(self.end - self.position);
-            if is_journaled && !self.ends_with_mark && file.buffer(&self.parts, self.position..self.end) {
-                self.file.wrote(self.end, self.end);
-                return Ok(());
+        guarded(&self.log, &self.file, || self.write_file(is_journaled, counters))
+    }
+
+    /// Like [`write`](Self::write), but a full disk poisons the log only if something waits for these bytes. Returns false if the
+    /// write must be repeated.
+    pub(super) fn write_if_room(&self, is_journaled: bool, counters: &Counters) -> Result<bool, LogFailure> {
+        let mut is_written = true;
+        guarded(&self.log, &self.file, || match self.write_file(is_journaled, counters) {
+            Err(error) if self.done.is_empty() && Shortage::of(&error) == Some(Shortage::Room) => {
+                is_written = false;
+                Ok(())
             }
-            let mut slices: Vec<IoSlice<'_>> = self.parts.iter().map(|part| IoSlice::new(part)).collect();
-            let mut written_to = self.end;
-            let is_small = self.end - self.position < SMALL_WRITE_BELOW;
-            // No append waits for the sync of a journaled segment, and the zeros of a thousand mostly idle logs would
-            // fill the memory.
-            if is_small && !is_journaled && self.end > self.file.written_to().max(file.stale_end()) {
-                let zeros = zeros_to_step(self.end, self.log.segment_bytes());
-                written_to += zeros.len() as u64;
-                slices.push(IoSlice::new(zeros));
-            }
-            file.write_all_at(&slices, self.position)?;
-            self.file.wrote(self.end, written_to);
-            Ok(())
-        })
+            result => result,
+        })?;
+        Ok(is_written)
+    }
+
+    fn write_file(&self, is_journaled: bool, counters: &Counters) -> io::Result<()> {
+        let file = self.file.writable()?;
+        counters.count_bytes(self.end - self.position);
+        if is_journaled && !self.ends_with_mark && file.buffer(&self.parts, self.position..self.end) {
+            self.file.wrote(self.end, self.end);
+            return Ok(());
+        }
+        let mut slices: Vec<IoSlice<'_>> = self.parts.iter().map(|part| IoSlice::new(part)).collect();
+        let mut written_to = self.end;
+        let is_small = self.end - self.position < SMALL_WRITE_BELOW;
+        // No append waits for the sync of a journaled segment, and the zeros of a thousand mostly idle logs would
+        // fill the memory.
+        if is_small && !is_journaled && self.end > self.file.written_to().max(file.stale_end()) {
+            let zeros = zeros_to_step(self.end, self.log.segment_bytes());
+            written_to += zeros.len() as u64;
+            slices.push(IoSlice::new(zeros));
+        }
+        file.write_all_at(&slices, self.position)?;
+        self.file.wrote(self.end, written_to);
+        Ok(())
     }
 
     pub(super) fn sync(&self, counters: &Counters) -> Result<(), LogFailure> {

@@ -35,6 +35,8 @@ use crate::{
 const ROLLS_MAX: usize = 8;
 /// The pause between two attempts to start a segment while the process is at its open file limit.
 const STALL_PAUSE: Duration = Duration::from_millis(100);
+/// The pause between two attempts to write the durable marks for which the disk has no space.
+const MARK_PAUSE: Duration = Duration::from_secs(1);
 
 enum Step {
     Write(Dirty),
@@ -63,6 +65,9 @@ pub(super) struct Writer {
     /// Those that wait for a file descriptor, and the times of their next attempts.
     stalled: BTreeSet<u64>,
     retries: VecDeque<(Instant, Box<Roll>)>,
+    /// The durable marks of idle logs for which the disk has no space, and the time of the next attempt.
+    postponed: BTreeMap<u64, Dirty>,
+    postponed_until: Option<Instant>,
     /// The work for the journal's next sync.
     next: Commit,
     /// The logs that are in the commit on another thread, and those that have joined `next` during it.
@@ -87,6 +92,8 @@ impl Writer {
             waiting,
             stalled,
             retries,
+            postponed: BTreeMap::new(),
+            postponed_until: None,
             next,
             committing,
             joined,
@@ -128,6 +135,10 @@ impl Writer {
             while let Some((_, roll)) = self.retries.pop_front_if(|(due, _)| *due <= began) {
                 self.start_roll(roll);
             }
+            if self.postponed_until.take_if(|due| *due <= began).is_some() {
+                self.postponed.retain(|_, mark| !mark.log.is_closed());
+                Vec::from_iter(self.postponed.keys().copied()).into_iter().for_each(|log| _ = self.backlog(log));
+            }
             take(&mut self.ready).into_iter().for_each(|(log, backlog)| self.advance(log, backlog));
             if !self.committing.is_empty() {
                 continue;
@@ -149,12 +160,19 @@ impl Writer {
         if !self.ready.is_empty() {
             return Some(Duration::ZERO);
         }
-        let retry = self.retries.front().map(|(due, _)| due.saturating_duration_since(Instant::now()));
-        retry.into_iter().chain(self.journal.as_deref().and_then(Journal::pause)).min()
+        let retries = self.retries.front().map(|(due, _)| *due).into_iter().chain(self.postponed_until);
+        let retries = retries.map(|due| due.saturating_duration_since(Instant::now()));
+        retries.chain(self.journal.as_deref().and_then(Journal::pause)).min()
     }
 
+    /// Returns the backlog of a log. A postponed mark returns to it, because it precedes all later steps.
     fn backlog(&mut self, log: u64) -> &mut Backlog {
-        self.waiting.get_mut(&log).unwrap_or_else(|| self.ready.entry(log).or_insert_with(|| Backlog::with_capacity(1)))
+        let backlog = match self.waiting.get_mut(&log) {
+            Some(waiting) => waiting,
+            None => self.ready.entry(log).or_insert_with(|| Backlog::with_capacity(1)),
+        };
+        backlog.extend(self.postponed.remove(&log).map(Step::Write));
+        backlog
     }
 
     fn resume(&mut self, log: u64) {
@@ -214,8 +232,16 @@ impl Writer {
         match step {
             Step::Write(write) => {
                 let is_journaled = may_use_journal && self.prefers_journal(&write);
-                match write.write(is_journaled, &self.counters) {
-                    Ok(()) if is_journaled => self.join(log).writes.push(write),
+                let is_written = match backlog.is_empty() {
+                    true => write.write_if_room(is_journaled, &self.counters),
+                    false => write.write(is_journaled, &self.counters).map(|()| true),
+                };
+                match is_written {
+                    Ok(true) if is_journaled => self.join(log).writes.push(write),
+                    Ok(false) => {
+                        self.postponed.insert(log, write);
+                        self.postponed_until.get_or_insert_with(|| Instant::now() + MARK_PAUSE);
+                    }
                     _ => self.syncs.add(write),
                 }
             }

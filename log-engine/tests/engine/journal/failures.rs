@@ -1,12 +1,15 @@
 //! Writes and syncs that fail while the node runs.
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::mpsc,
+    time::{Duration, Instant},
+};
 
 use quorate_faulty_vfs::{Fault, Filter, OperationKind};
-use quorate_log_engine::JournalOptions;
+use quorate_log_engine::{JournalOptions, Vote};
 
 use super::{Node, directory, files, first_segment, until};
-use crate::support::wait;
+use crate::support::{Fixture, command, wait};
 
 fn syncs_of(log: usize) -> Filter {
     Filter::on(OperationKind::SyncFile).suffix(first_segment(log))
@@ -150,4 +153,33 @@ fn a_log_that_has_failed_is_not_forgotten_while_its_disk_is_not_mounted() {
     assert!(is_stuck(&node), "the journal has forgotten a log that may come back");
     node.vfs.create_directory(&directory(2)).unwrap();
     until("the log is forgotten", || !is_stuck(&node));
+}
+
+/// On a copy-on-write file system, even the blocks that a file has need space to be written.
+#[test]
+fn an_idle_log_survives_a_disk_without_space_for_its_mark_and_its_buffer() {
+    let node = Node::new(2);
+    let (done, saved) = mpsc::channel();
+    node.logs[0]
+        .save_vote(Vote { term: 1, voted_for: 1, committed: false }, Box::new(move |result| drop(done.send(result))));
+    wait(&saved).unwrap();
+    let full = node.disk.inject(Filter::on(OperationKind::Write).suffix(first_segment(0)), Fault::Full);
+    wait(&node.append(0, "buffered")).unwrap();
+    node.logs[0].mark_if_idle();
+    until("the mark finds no space", || node.disk.struck(full) > 0);
+    (0..4).for_each(|_| wait(&node.append(1, "fills the region")).unwrap());
+    until("the buffer finds no space", || node.engine.stats().writers.journals_out_of_use > 0);
+    node.disk.heal_all();
+    wait(&node.append(0, "after the mark")).unwrap();
+    assert_eq!(node.restart().lengths(), [2, 4]);
+}
+
+#[test]
+fn an_append_behind_a_postponed_mark_fails_on_a_full_disk() {
+    let fixture = Fixture::new(1 << 20);
+    fixture.vote(1, 1).unwrap();
+    let full = fixture.disk.inject(Filter::on(OperationKind::Write), Fault::Full);
+    fixture.log().mark_if_idle();
+    until("the mark is tried again", || fixture.disk.struck(full) > 1);
+    assert!(fixture.append(vec![command(1, 0, 0, "no room")]).unwrap_err().storage_full);
 }
