@@ -11,7 +11,7 @@ mod voters;
 use quorate_cluster_config::{NodeId, PartitionId};
 
 pub use leaders::prefer_leaders;
-pub use plan::{Change, Goal, plan, plan_at_most, plan_rebuild};
+pub use plan::{Change, Goal, USAGE_MAX_PERCENT, plan, plan_at_most, plan_disk_balance, plan_rebuild};
 pub use voters::choose_voters;
 
 /// A node and its current load.
@@ -33,6 +33,8 @@ pub struct NodeLoad {
     pub replicas: u32,
     /// Partitions whose preferred leader it is.
     pub leaders: u32,
+    /// The size of all its replicas at which its disk would be full, in bytes. `None` if it is unknown.
+    pub capacity: Option<u64>,
 }
 
 impl NodeLoad {

@@ -154,6 +154,23 @@ async fn disks_that_are_lost_one_at_a_time_need_no_operator() {
     assert_exactly_once("all disks were replaced", &cluster, &topic, &journal).await;
 }
 
+/// The node may only lack its volume. Mounting that would hide the replicas that it has received meanwhile.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_at_the_address_of_another_gets_no_sole_replica() {
+    let mut cluster = Cluster::start_with(NodeKind::Simulated, 3, &[("QUORATE_HEALING__REBUILD_AFTER", "10s")]).await;
+    let client = cluster.client().await;
+    let config = TopicConfig { partitions: 6, replication_factor: 1, ..TopicConfig::default() };
+    create_topic(&client, &"single".parse().unwrap(), config).await.unwrap();
+    cluster.create_topic(&client, "orders", 1).await;
+    cluster.nodes[2].kill_9();
+    cluster.nodes[2].wipe().unwrap();
+    cluster.nodes[2].start();
+    wait_for_condition(&client, "their partitions have no majority without it").await;
+    assert_eq!(client.tasks().await.unwrap().awaited, [NodeId(3)]);
+    let nodes = client.cluster_info().await.unwrap().nodes;
+    assert_eq!(Vec::from_iter(nodes.iter().map(|node| node.replica_count)), [3, 3, 2, 1]);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_waiting_node_reads_its_data_again() {
     let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;

@@ -7,6 +7,7 @@
 mod addresses;
 mod archive;
 mod damage;
+mod disk_space;
 mod drain;
 mod erasure;
 mod groups;

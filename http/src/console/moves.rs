@@ -69,7 +69,7 @@ fn why(tasks: &Tasks) -> Markup {
         @if tasks.evening {
             p {
                 "A rebalance is in progress"
-                @if !awaited.is_empty() { ", waiting for node " (awaited.join(", ")) " to respond" }
+                @if !awaited.is_empty() { ", waiting for node " (awaited.join(", ")) " to respond, or to have disk space" }
                 "."
             }
         }

@@ -1,10 +1,13 @@
 //! Plans which replicas to add, move and drop.
 
+mod disks;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_cluster_config::{NodeId, PartitionId};
 use serde::{Deserialize, Serialize};
 
+pub use self::disks::{USAGE_MAX_PERCENT, plan_disk_balance};
 use super::{Domain, NodeLoad, Placed};
 
 /// A change of one partition: a replica to add, one to drop, or both.
@@ -25,7 +28,7 @@ pub enum Goal {
     /// factor or their pinned nodes.
     Required,
     /// Also spread partitions over more failure domains, and give all live nodes the same number of replicas and about
-    /// the same bytes. Nothing is moved to an unresponsive node for this purpose.
+    /// the same bytes. Nothing is moved to an unresponsive node for this purpose, or fills a disk beyond [`USAGE_MAX_PERCENT`].
     Even,
 }
 
@@ -81,6 +84,13 @@ const BYTES_APART_MIN: u64 = 1 << 30;
 pub(super) const BYTES_APART_SHARE: u64 = 5;
 /// Maximum partitions of a node that are considered for a swap: those whose sizes matter most.
 const SWAPS_LOOKED_AT: usize = 256;
+
+/// The spread of a partition's replicas; greater is better. Five replicas in three domains survive the loss of each only if none has three.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Spread {
+    domains: usize,
+    in_largest: std::cmp::Reverse<usize>,
+}
 
 struct Planner<'a> {
     nodes: BTreeMap<NodeId, &'a NodeLoad>,
@@ -143,13 +153,15 @@ impl<'a> Planner<'a> {
         self.carried.get(&node).copied().unwrap_or_default()
     }
 
-    /// The number of domains that a partition spans after a replica has moved from node `without` to node `with`.
-    fn domains(&self, at: usize, without: Option<NodeId>, with: Option<NodeId>) -> usize {
+    /// The spread of a partition over the domains after a replica has moved from node `without` to node `with`.
+    fn domains(&self, at: usize, without: Option<NodeId>, with: Option<NodeId>) -> Spread {
         let stays = self.partitions[at].nodes.iter().copied().filter(|node| Some(*node) != without);
-        stays.chain(with).map(|node| self.domain(node)).collect::<BTreeSet<_>>().len()
+        let mut counts = BTreeMap::<Domain<'_>, usize>::new();
+        stays.chain(with).for_each(|node| *counts.entry(self.domain(node)).or_default() += 1);
+        Spread { domains: counts.len(), in_largest: std::cmp::Reverse(counts.into_values().max().unwrap_or(0)) }
     }
 
-    /// The best node for another replica of a partition: the most domains, then live nodes, then the least load.
+    /// The best node for another replica of a partition: the most domains, then live nodes, then room, then the least load.
     fn target(&self, at: usize, without: Option<NodeId>) -> Option<NodeId> {
         self.target_among(at, without, |_| true)
     }
@@ -164,7 +176,7 @@ impl<'a> Planner<'a> {
         });
         let key = |load: &&&NodeLoad| {
             let domains = self.domains(at, without, Some(load.node));
-            (std::cmp::Reverse(domains), !load.live, self.carried(load.node), load.node)
+            (std::cmp::Reverse(domains), !load.live, !self.has_room(load.node, at), self.carried(load.node), load.node)
         };
         free.min_by_key(key).map(|load| load.node)
     }
@@ -238,13 +250,14 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Spreads each partition over as many domains as possible.
+    /// Spreads each partition over as many domains as possible, and evenly.
     fn spread(&mut self) {
         for at in 0..self.partitions.len() {
             while self.partitions[at].pinned.is_none() {
                 let now = self.domains(at, None, None);
                 let nodes = self.partitions[at].nodes.iter().copied();
-                let target = |drop| self.target(at, Some(drop)).filter(|add| self.answers(*add));
+                let target =
+                    |drop| self.target_among(at, Some(drop), |add| self.answers(add) && self.has_room(add, at));
                 let moves = nodes.filter_map(|drop| Some((drop, target(drop)?)));
                 let key = |(drop, add): &(NodeId, NodeId)| {
                     let domains = self.domains(at, Some(*drop), Some(*add));
@@ -261,7 +274,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Balances the number of replicas to within one, as far as the domains allow. Each move goes to a node that
-    /// hosts at least two fewer, so the loop terminates. Without racks a move from the fullest node to the emptiest
+    /// hosts at least two fewer, so the loop terminates. Without racks and full disks, a move from the fullest node to the emptiest
     /// always exists: the fuller one has a partition that the other lacks.
     fn even(&mut self, changes_max: usize) {
         while self.changes.len() < changes_max
@@ -306,14 +319,16 @@ impl<'a> Planner<'a> {
         let takes = |node: &&NodeId| self.takes_replicas(**node) && self.takes_more(**node) && self.answers(**node);
         let nodes: Vec<(u64, NodeId)> =
             self.carried.keys().filter(takes).map(|node| (self.carried(*node).1, *node)).collect();
-        let ((most, from), (least, to)) = (nodes.iter().max()?, nodes.iter().min()?);
+        let (most, from) = nodes.iter().max()?;
+        let (least, to) = nodes.iter().filter(|(_, node)| self.usage_with(*node, 0) < USAGE_MAX_PERCENT).min()?;
         let average = nodes.iter().map(|(bytes, _)| bytes / nodes.len() as u64).sum::<u64>();
         let apart = most - least;
         if apart <= BYTES_APART_MIN.max(average / BYTES_APART_SHARE) {
             return None;
         }
         let mut there = self.going(*from, *to);
-        let mut back = self.going(*to, *from);
+        // A swap frees space on the node with the most bytes, so that one needs no room.
+        let mut back = Vec::from_iter((0..self.partitions.len()).filter(|at| self.may_go(*at, *to, *from)));
         there.sort_unstable_by_key(|at| (std::cmp::Reverse(self.partitions[*at].bytes), *at));
         back.sort_unstable_by_key(|at| (self.partitions[*at].bytes, *at));
         there.truncate(SWAPS_LOOKED_AT);
@@ -336,15 +351,17 @@ impl<'a> Planner<'a> {
         self.partitions[there].bytes.saturating_add(self.partitions[back].bytes)
     }
 
-    /// The partitions that may go from one node to another without spanning fewer domains.
+    /// Returns true if a replica may go from one node to another: its partition is not pinned, and spans no fewer domains afterward.
+    fn may_go(&self, at: usize, from: NodeId, to: NodeId) -> bool {
+        let nodes = &self.partitions[at].nodes;
+        let is_between = nodes.contains(&from) && !nodes.contains(&to);
+        let is_free = self.partitions[at].pinned.is_none();
+        is_between && is_free && self.domains(at, Some(from), Some(to)) >= self.domains(at, None, None)
+    }
+
+    /// The partitions that may go from one node to another, and for which that has room.
     fn going(&self, from: NodeId, to: NodeId) -> Vec<usize> {
-        let fits = |at: &usize| {
-            let nodes = &self.partitions[*at].nodes;
-            let is_between = nodes.contains(&from) && !nodes.contains(&to);
-            let is_free = self.partitions[*at].pinned.is_none();
-            is_between && is_free && self.domains(*at, Some(from), Some(to)) >= self.domains(*at, None, None)
-        };
-        (0..self.partitions.len()).filter(fits).collect()
+        (0..self.partitions.len()).filter(|at| self.may_go(*at, from, to) && self.has_room(to, *at)).collect()
     }
 
     /// The best partition to move from one node to another: it must not span fewer domains afterwards, and it should

@@ -1,5 +1,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod disks;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::{prelude::*, sample::subsequence};
@@ -17,6 +19,7 @@ fn node(id: u64) -> NodeLoad {
         takes_leaders: true,
         replicas: 0,
         leaders: 0,
+        capacity: None,
     }
 }
 
@@ -341,4 +344,11 @@ proptest! {
         }
         prop_assert_eq!(unevenness(&chosen), all.iter().map(|leaders| unevenness(leaders)).min().unwrap());
     }
+}
+
+#[test]
+fn a_rebalance_leaves_no_rack_three_of_five_replicas() {
+    let partitions = [placed(0, &[1, 2, 3, 4, 6], 5)];
+    let after = changed(&partitions, &plan(&partitions, &in_racks(&["a", "a", "a", "b", "b", "c", "c"]), Goal::Even));
+    assert_eq!(after[0].nodes.iter().filter(|node| node.0 <= 3).count(), 2, "{after:?}");
 }

@@ -45,6 +45,7 @@ mod tests {
             takes_leaders: true,
             replicas: 0,
             leaders: 0,
+            capacity: None,
         };
         (1..).zip(racks.chars()).map(node).collect()
     }

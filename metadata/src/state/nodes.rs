@@ -272,6 +272,7 @@ impl MetadataState {
                 takes_leaders: !node.drained && node.leaving.is_none(),
                 replicas: carried.replicas,
                 leaders: carried.leaders,
+                capacity: None,
             }
         };
         self.nodes.values().map(load).collect()

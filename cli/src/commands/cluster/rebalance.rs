@@ -15,7 +15,8 @@ use crate::progress::{follow, unfinished};
 #[command(after_help = "\
 Reassigns as few replicas as possible so that all nodes hold the same number and the replicas of each partition span \
 as many racks as possible. Producers and consumers keep running; reassignments are throttled to \
-`raft.catch_up_bytes_per_second`. The rebalance moves no replicas while any node is unresponsive. If the command is \
+`raft.catch_up_bytes_per_second`. The rebalance moves no replicas while any node is unresponsive, and fills no disk \
+beyond 80%. If the command is \
 interrupted, the rebalance continues in the background; `quorate cluster tasks` shows its progress. \
 Partitions that `kafka-reassign-partitions` has pinned to specific nodes are unpinned, and may move too.
 

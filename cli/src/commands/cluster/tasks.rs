@@ -72,7 +72,7 @@ impl View for TasksView {
             let waits = if awaited.is_empty() {
                 String::new()
             } else {
-                format!(", waiting for node {} to respond", awaited.join(", "))
+                format!(", waiting for node {} to respond, or to have disk space", awaited.join(", "))
             };
             lines.push(format!("rebalancing replicas across nodes{waits}"));
         }

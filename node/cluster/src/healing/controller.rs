@@ -13,11 +13,14 @@ use quorate_metadata::{
     Change, HealingChange, Leaving, MetadataCommand, MoveStep, NodeRow, Placed, RebuildCause, plan_rebuild,
 };
 
-use super::holds::Outlook;
+use super::{
+    disks::{bytes_by_node, with_headroom, with_needed_space},
+    holds::Outlook,
+};
 use crate::{health::fitness::Action, peers::Fitness};
 
 /// The number of replicas that are rebuilt at once. Holds and free space are checked again before more are started.
-const AT_ONCE: usize = 32;
+pub(super) const AT_ONCE: usize = 32;
 /// The time for which a node must work before its rebuild ends.
 const RECOVERED_AFTER: Duration = Duration::from_secs(30);
 /// The delay after a hold has ended, because the nodes of a rack or a maintenance do not all return at once.
@@ -175,6 +178,19 @@ impl Controller {
     }
 }
 
+/// Returns the space that each node has left for the replicas of node `lost`. `planned` has the space that the partitions need.
+fn room(outlook: &Outlook<'_>, lost: NodeId, planned: &[Placed]) -> BTreeMap<NodeId, u64> {
+    let needed = bytes_by_node(planned);
+    let address = |node| outlook.state.node(node).map(|row| &row.place.peer_address);
+    let left = |node: NodeId, free: u64| {
+        let usable = free.saturating_add(outlook.disks.get(&node).map_or(0, |disk| disk.stored));
+        // A successor needs no headroom: the cluster only returns to its former state.
+        let usable = if address(node) == address(lost) { with_headroom(usable) } else { usable };
+        if free == 0 { 0 } else { usable.saturating_sub(needed.get(&node).copied().unwrap_or(0)) }
+    };
+    outlook.vitals.iter().map(|(node, vitals)| (*node, left(*node, vitals.room_bytes))).collect()
+}
+
 /// Returns the reassignments that can start, or the reason why a node has replicas for which none can.
 fn plan(
     outlook: &Outlook<'_>,
@@ -183,21 +199,13 @@ fn plan(
     avoided: &BTreeSet<NodeId>,
 ) -> Result<Vec<Change>, &'static str> {
     let state = outlook.state;
-    let is_target = |node: &NodeId| {
-        outlook.fitness(*node) <= Fitness::NoArchive
-            && !avoided.contains(node)
-            && state.node(*node).is_some_and(|row| !row.drained)
-    };
-    let mut room: BTreeMap<NodeId, u64> =
-        outlook.vitals.iter().map(|(node, vitals)| (*node, vitals.room_bytes)).collect();
+    let planned = &with_needed_space(state, planned, &outlook.disks);
+    let mut room = room(outlook, node, planned);
     #[cfg(feature = "planted-bugs")]
     if quorate_planted_bugs::PlantedBug::RebuildIgnoresSpace.is_planted() {
         room.values_mut().for_each(|room| *room = u64::MAX);
     }
-    for (placed, add) in planned.iter().filter_map(|placed| Some((placed, state.move_of(placed.partition)?.add?))) {
-        room.entry(add.node).and_modify(|room| *room = room.saturating_sub(placed.bytes));
-    }
-    room.retain(|node, room| is_target(node) && *room > 0);
+    room.retain(|node, room| outlook.is_target(*node, avoided) && *room > 0);
     let left: Vec<&Placed> = planned
         .iter()
         .filter(|placed| placed.nodes.contains(&node) && state.move_of(placed.partition).is_none())
@@ -217,7 +225,9 @@ fn plan(
     if !changes.is_empty() || left.is_empty() {
         Ok(changes)
     } else if !ready.is_empty() {
-        Err("no fit node without a replica of their partitions has room for them; add a node, or free disk space")
+        Err(
+            "no fit node without a replica of their partitions has room for them and their growth; add a node, free disk space, or lower the retention size",
+        )
     } else if free().next().is_some() {
         Err("their partitions have no majority without it; repair the node, or see `quorate topic recover --help`")
     } else {

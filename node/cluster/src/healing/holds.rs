@@ -6,6 +6,7 @@ use quorate_cluster_config::NodeId;
 use quorate_metadata::{MetadataState, Placed};
 use quorate_raft::WallClock;
 
+use super::disks::Disk;
 use crate::{
     Cluster, Member,
     peers::{Fitness, Vitals},
@@ -17,6 +18,7 @@ pub(super) const WHILE_PAUSED: &str = "healing is paused; see `quorate cluster h
 pub(super) struct Outlook<'a> {
     pub(super) state: &'a MetadataState,
     pub(super) vitals: BTreeMap<NodeId, Vitals>,
+    pub(super) disks: BTreeMap<NodeId, Disk>,
     pub(super) has_mixed_builds: bool,
     pub(super) now_ms: i64,
 }
@@ -24,11 +26,24 @@ pub(super) struct Outlook<'a> {
 impl<'a> Outlook<'a> {
     pub(super) fn of(cluster: &Cluster, member: &Member, state: &'a MetadataState) -> Self {
         let builds: BTreeSet<String> = cluster.machines(member).into_values().map(|machine| machine.version).collect();
-        Self { state, vitals: member.vitals(), has_mixed_builds: builds.len() > 1, now_ms: member.clock.now_ms() }
+        Self {
+            state,
+            vitals: member.vitals(),
+            disks: member.disks(),
+            has_mixed_builds: builds.len() > 1,
+            now_ms: member.clock.now_ms(),
+        }
     }
 
     pub(super) fn fitness(&self, node: NodeId) -> Fitness {
         self.vitals.get(&node).map_or(Fitness::Down, |vitals| vitals.fitness)
+    }
+
+    /// Returns true if healing may put replicas on a node. `avoided` are the nodes on which new replicas have failed.
+    pub(super) fn is_target(&self, node: NodeId, avoided: &BTreeSet<NodeId>) -> bool {
+        self.fitness(node) <= Fitness::NoArchive
+            && !avoided.contains(&node)
+            && self.state.node(node).is_some_and(|row| !row.drained)
     }
 
     /// Returns true if a majority of these nodes works without `node`.
@@ -55,6 +70,12 @@ impl<'a> Outlook<'a> {
 
     /// Returns the reason why no node may be replaced now, apart from maintenance.
     pub(super) fn hold(&self) -> Option<String> {
+        let fitness = self.vitals.iter().map(|(node, vitals)| (*node, vitals.fitness));
+        self.transition().or_else(|| widespread(self.state, fitness))
+    }
+
+    /// Describes the upgrade or the restore that is in progress, if any.
+    pub(super) fn transition(&self) -> Option<String> {
         if let Err(not_yet) = self.state.allows_healing() {
             return Some(not_yet.to_string());
         }
@@ -64,10 +85,7 @@ impl<'a> Outlook<'a> {
                     .to_owned(),
             );
         }
-        if self.state.restores().next().is_some() {
-            return Some("a restore is in progress; see `quorate archive status`".to_owned());
-        }
-        widespread(self.state, self.vitals.iter().map(|(node, vitals)| (*node, vitals.fitness)))
+        self.state.restores().next().map(|_| "a restore is in progress; see `quorate archive status`".to_owned())
     }
 }
 

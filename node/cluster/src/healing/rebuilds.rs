@@ -1,4 +1,4 @@
-//! Runs the controller of rebuilds, as a part of the planner's loop on the metadata leader.
+//! Runs the controllers of rebuilds and of the disk balance, as a part of the planner's loop on the metadata leader.
 
 use std::{
     collections::BTreeSet,
@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use super::{
     controller::{Controller, Decision},
+    disk_balance::DiskBalance,
     holds::Outlook,
 };
 use crate::{Cluster, Member, health::fitness::Action, metadata::audited_command::with_audit_record};
@@ -23,25 +24,33 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 /// The rebuilds during one term of the metadata leader.
 #[derive(Debug, Default)]
 pub(crate) struct Rebuilds {
-    controller: Controller,
+    controllers: Controllers,
     last: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+struct Controllers {
+    rebuild: Controller,
+    disks: DiskBalance,
 }
 
 impl Rebuilds {
     /// Decides, and executes the decision. `avoided` are the nodes on which new replicas have failed.
     pub(crate) async fn advance(&mut self, cluster: &Arc<Cluster>, member: &Arc<Member>, avoided: BTreeSet<NodeId>) {
         let elapsed = self.last.replace(Instant::now()).map_or(Duration::ZERO, |last| last.elapsed().min(STEP_MAX));
-        let (mut controller, cluster, deciding) =
-            (std::mem::take(&mut self.controller), cluster.clone(), member.clone());
-        let is_calm = member.metadata.state().nodes().all(|row| !member.fitness_of(row.id).is_unfit());
-        let decide = move || (decide(&mut controller, &cluster, &deciding, elapsed, &avoided), controller);
+        let mut controllers = std::mem::take(&mut self.controllers);
+        let is_calm = controllers.disks.is_idle()
+            && member.metadata.state().nodes().all(|row| !member.fitness_of(row.id).is_unfit());
+        let cluster = cluster.clone();
+        let deciding = member.clone();
+        let decide = move || (decide(&mut controllers, &cluster, &deciding, elapsed, &avoided), controllers);
         // Planning is slow with many partitions.
-        let Ok((decision, controller)) =
+        let Ok((decision, controllers)) =
             (if is_calm { Ok(decide()) } else { tokio::task::spawn_blocking(decide).await })
         else {
             return;
         };
-        self.controller = controller;
+        self.controllers = controllers;
         let before = member.healing.rebuilds.lock().replace((Instant::now(), decision.actions.clone()));
         let is_new =
             |action: &&Action| action.kind.is_some() && before.as_ref().is_none_or(|(_, all)| !all.contains(action));
@@ -66,7 +75,7 @@ impl Rebuilds {
 }
 
 fn decide(
-    controller: &mut Controller,
+    controllers: &mut Controllers,
     cluster: &Cluster,
     member: &Member,
     elapsed: Duration,
@@ -75,7 +84,17 @@ fn decide(
     let state = member.metadata.state();
     let outlook = Outlook::of(cluster, member, &state);
     let mut decision = match member.healing.config.rebuild_after {
-        Some(after) => controller.decide(&outlook, after, elapsed, || member.weighed(state.planned()), avoided),
+        Some(after) => {
+            let planned = || member.weighed(state.planned());
+            let mut decision = controllers.rebuild.decide(&outlook, after, elapsed, planned, avoided);
+            let balance = controllers.disks.decide(&outlook, after, elapsed, planned, avoided);
+            decision.actions.extend(balance.actions);
+            // Both plans would use the same room.
+            if decision.commands.is_empty() {
+                decision.commands = balance.commands;
+            }
+            decision
+        }
         // Rebuilds from before the setting was changed end. A damaged node is then removed like any dead one.
         None => {
             let end = |node: &NodeId| match state.node(*node).and_then(|row| row.leaving) {

@@ -1,5 +1,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod disks;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -13,6 +15,8 @@ use tokio::time::Instant;
 
 use super::{
     controller::Controller,
+    disk_balance::DiskBalance,
+    disks::Disk,
     holds::Outlook,
     verdict::{Evidence, Verdict, can_rely_on, slowness},
 };
@@ -22,11 +26,14 @@ const SECOND: Duration = Duration::from_secs(1);
 const PARTITION_BYTES: u64 = 100;
 
 /// A cluster that rebuilds after 100 seconds, and whose one topic is on nodes 1 to 3.
+#[derive(Default)]
 struct Cluster {
     state: MetadataState,
     vitals: BTreeMap<NodeId, Vitals>,
     has_mixed_builds: bool,
+    partition_bytes: u64,
     controller: Controller,
+    disk_balance: DiskBalance,
     messages: String,
 }
 
@@ -36,8 +43,7 @@ fn place() -> NodePlace {
 
 impl Cluster {
     fn new(nodes: u64, replication_factor: u32) -> Self {
-        let (state, vitals, controller, messages) = Default::default();
-        let mut cluster = Self { state, vitals, has_mixed_builds: false, controller, messages };
+        let mut cluster = Self { partition_bytes: PARTITION_BYTES, ..Self::default() };
         for node in (1..=nodes).map(NodeId) {
             cluster.apply(&MetadataCommand::RegisterNode {
                 node,
@@ -79,15 +85,29 @@ impl Cluster {
     /// Returns the number of reassignments afterward.
     fn run(&mut self, seconds: u32) -> usize {
         for _ in 0..seconds {
+            let disk = |(node, vitals): (&NodeId, &Vitals)| {
+                let placed = self.state.placed();
+                let stored = self.partition_bytes * placed.iter().filter(|of| of.nodes.contains(node)).count() as u64;
+                (*node, Disk { stored, capacity: stored + vitals.room_bytes })
+            };
             let outlook = Outlook {
+                disks: self.vitals.iter().filter(|(_, vitals)| vitals.fitness != Fitness::Down).map(disk).collect(),
                 state: &self.state,
                 vitals: self.vitals.clone(),
                 has_mixed_builds: self.has_mixed_builds,
                 now_ms: 5,
             };
-            let planned =
-                || self.state.planned().into_iter().map(|placed| Placed { bytes: PARTITION_BYTES, ..placed }).collect();
-            let decision = self.controller.decide(&outlook, 100 * SECOND, SECOND, planned, &BTreeSet::new());
+            let planned = || {
+                self.state
+                    .planned()
+                    .into_iter()
+                    .map(|placed| Placed { bytes: self.partition_bytes, ..placed })
+                    .collect()
+            };
+            let mut decision = self.controller.decide(&outlook, 100 * SECOND, SECOND, planned, &BTreeSet::new());
+            let balance = self.disk_balance.decide(&outlook, 100 * SECOND, SECOND, planned, &BTreeSet::new());
+            decision.actions.extend(balance.actions);
+            decision.commands.extend(balance.commands);
             self.messages = decision.actions.into_iter().map(|action| action.message).collect();
             decision.commands.iter().for_each(|command| _ = self.apply(command));
         }

@@ -7,7 +7,9 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use quorate_cluster_config::{NodeId, PartitionId, ReplicaId, limits};
-use quorate_metadata::{Change, Goal, Leaving, MetadataCommand, MetadataReply, MetadataState, MoveStep, plan_at_most};
+use quorate_metadata::{
+    Change, Goal, Leaving, MetadataCommand, MetadataReply, MetadataState, MoveStep, NodeRow, plan_at_most,
+};
 use tokio::time::Instant;
 
 use super::{failed_moves::FailedMoves, suspect_replicas::SuspectReplicas, system_topics};
@@ -15,6 +17,7 @@ use crate::{
     Cluster, Member,
     healing::rebuilds::Rebuilds,
     metadata::leader_ticks::{LeaderTicks, Leadership},
+    peers::Fitness,
 };
 
 /// The interval of the loop.
@@ -115,12 +118,20 @@ fn understood_by_all(member: &Member, state: &MetadataState, level: u32) -> bool
     registered.chain(of_metadata.filter(|node| !state.is_shunned(*node))).all(supports_level)
 }
 
-/// Returns the nodes that cannot store records, and are neither leaving nor rebuilt. Rebalancing waits for them, since
-/// it might otherwise have to be undone.
+/// Returns the nodes that cannot store records, and are neither leaving nor rebuilt. A rebalance does not end without them.
+/// Unless they are only full, it moves nothing meanwhile, since that might have to be undone.
+///
+/// A node with a successor at its address counts until it is removed. The successor may be the same machine without its volume, and
+/// mounting that would hide the replicas that it has received.
 pub(crate) fn awaited(member: &Member, state: &MetadataState) -> Vec<NodeId> {
     let live = member.storing_nodes();
-    let awaited = state.nodes().filter(|row| row.leaving.is_none() && !live.contains(&row.id));
-    awaited.map(|row| row.id).filter(|node| !state.healing().rebuilds.contains_key(node)).collect()
+    let is_missing = |row: &NodeRow| !live.contains(&row.id) && !state.healing().rebuilds.contains_key(&row.id);
+    let has_successor = |old: &NodeRow| {
+        let mut newer = state.nodes().filter(|new| new.id > old.id && live.contains(&new.id));
+        newer.any(|new| new.place.peer_address == old.place.peer_address)
+    };
+    let staying = state.nodes().filter(|row| row.leaving.is_none());
+    staying.filter(|row| is_missing(row) || has_successor(row)).map(|row| row.id).collect()
 }
 
 /// Plans and starts reassignments, none of them to a paused node, and returns true on success. With `awaits_paused`,
@@ -129,11 +140,21 @@ async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, awaits_paused: bo
     let planning = member.clone();
     let plan = move || {
         let state = planning.metadata.state();
-        let even = state.is_evening() && awaited(&planning, &state).is_empty();
+        let awaited = awaited(&planning, &state);
+        let even = state.is_evening() && awaited.iter().all(|node| planning.fitness_of(*node) == Fitness::Full);
         let capacity = limits::MOVES_PER_COMMAND_MAX.saturating_sub(state.moves().count());
         let goal = if even { Goal::Even } else { Goal::Required };
         let (partitions, mut nodes) = (planning.weighed(state.planned()), state.loads(&planning.storing_nodes()));
-        nodes.iter_mut().for_each(|load| load.takes_more &= !paused.contains(&load.node));
+        let disks = planning.disks();
+        for load in &mut nodes {
+            load.takes_more &= !paused.contains(&load.node);
+            // A node that is about to report that it is full must not end a rebalance without its share.
+            load.capacity = disks.get(&load.node).filter(|disk| disk.stored < disk.capacity).map(|disk| disk.capacity);
+            if even && awaited.contains(&load.node) {
+                load.live = true;
+                load.capacity = Some(0);
+            }
+        }
         // The rebuild of a damaged node has its own rules.
         nodes.iter_mut().for_each(|load| load.takes_replicas |= state.healing().rebuilds.contains_key(&load.node));
         let mut changes: Vec<Change> = plan_at_most(&partitions, &nodes, goal, capacity);
@@ -145,7 +166,7 @@ async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, awaits_paused: bo
         // A partition has only one reassignment at a time.
         changes.retain(|change| state.move_of(change.partition).is_none());
         changes.truncate(capacity);
-        let is_complete = paused.is_empty() || !awaits_paused;
+        let is_complete = awaited.is_empty() && (paused.is_empty() || !awaits_paused);
         let settled = even && changes.is_empty() && is_complete && state.moves().next().is_none();
         (changes, settled.then(|| state.rebalance_end()))
     };

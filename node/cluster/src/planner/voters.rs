@@ -89,6 +89,7 @@ fn next_step(
         takes_leaders: true,
         replicas: 0,
         leaders: 0,
+        capacity: None,
     };
     let candidates: Vec<NodeLoad> = wanted.keys().map(candidate).collect();
     let most = voters_max(&candidates, state, voting.len());

@@ -1,0 +1,97 @@
+//! Decides which replicas leave a node whose disk is filling up. The time is an argument.
+//!
+//! It continues while rebuilds wait for a common cause: if several disks are full, only moving replicas to a node with room helps.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use quorate_cluster_config::NodeId;
+use quorate_metadata::{MetadataCommand, Placed, USAGE_MAX_PERCENT, plan_disk_balance};
+
+use super::{
+    controller::{AT_ONCE, Decision},
+    holds::Outlook,
+};
+use crate::{health::fitness::Action, peers::Fitness};
+
+/// The time for which a disk must be filling up before replicas leave it. It outlasts a retention check and the deletion of replicas
+/// that have left.
+const DELAY: Duration = Duration::from_secs(60);
+
+/// The time for which each disk has been filling up, since the last plan or reassignment for it.
+#[derive(Debug, Default)]
+pub(super) struct DiskBalance {
+    filling_for: BTreeMap<NodeId, Duration>,
+}
+
+impl DiskBalance {
+    /// Returns true if no disk was filling up at the last decision.
+    pub(super) fn is_idle(&self) -> bool {
+        self.filling_for.is_empty()
+    }
+
+    /// The arguments are those of [`Controller::decide`](super::controller::Controller::decide).
+    pub(super) fn decide(
+        &mut self,
+        outlook: &Outlook<'_>,
+        rebuild_after: Duration,
+        elapsed: Duration,
+        planned: impl Fn() -> Vec<Placed>,
+        avoided: &BTreeSet<NodeId>,
+    ) -> Decision {
+        let state = outlook.state;
+        let mut decision = Decision::default();
+        let waited_before = std::mem::take(&mut self.filling_for);
+        for (&node, disk) in &outlook.disks {
+            let Some(usage) = disk.usage().filter(|usage| *usage > USAGE_MAX_PERCENT) else { continue };
+            let is_emptied_anyway = state.healing().rebuilds.contains_key(&node)
+                || state.node(node).is_none_or(|row| row.leaving.is_some());
+            if is_emptied_anyway {
+                continue;
+            }
+            let is_moving = state.moves().any(|row| row.drop.is_some_and(|drop| drop.node == node));
+            let hold = outlook.maintenance(node).or_else(|| outlook.transition());
+            let mut waited = waited_before.get(&node).copied().unwrap_or_default() + elapsed;
+            if is_moving || hold.is_some() {
+                waited = Duration::ZERO;
+            }
+            // One node at a time, because each plan uses the same room.
+            if waited >= DELAY.min(rebuild_after) && decision.commands.is_empty() {
+                waited = Duration::ZERO;
+                decision.commands.extend(plan(outlook, node, &planned(), avoided));
+            }
+            self.filling_for.insert(node, waited);
+            let action = match hold {
+                _ if is_moving => "replicas are moving to other nodes; see `quorate cluster tasks`".to_owned(),
+                Some(why) => format!("no replica is moved, because {why}"),
+                None => "replicas move to other nodes if those have room; otherwise add a node, or free disk space"
+                    .to_owned(),
+            };
+            let message = format!("its disk is {}% full; {action}", usage.min(100));
+            decision.actions.push(Action { node, kind: None, message });
+        }
+        decision
+    }
+}
+
+fn plan(
+    outlook: &Outlook<'_>,
+    node: NodeId,
+    planned: &[Placed],
+    avoided: &BTreeSet<NodeId>,
+) -> Option<MetadataCommand> {
+    let state = outlook.state;
+    let targets = Vec::from_iter(outlook.disks.keys().copied().filter(|node| outlook.is_target(*node, avoided)));
+    let mut loads = state.loads(&targets);
+    loads.iter_mut().for_each(|load| load.capacity = outlook.disks.get(&load.node).map(|disk| disk.capacity));
+    // The reserve of a full disk has room for a change of members.
+    let can_change = |placed: &&Placed| {
+        let working = placed.nodes.iter().filter(|node| outlook.fitness(**node) <= Fitness::Full);
+        2 * working.count() > placed.nodes.len() && state.move_of(placed.partition).is_none()
+    };
+    let ready = BTreeSet::from_iter(planned.iter().filter(can_change).map(|placed| placed.partition));
+    let changes = plan_disk_balance(planned, &loads, node, AT_ONCE, |partition| ready.contains(&partition));
+    (!changes.is_empty()).then_some(MetadataCommand::StartMoves { changes })
+}
