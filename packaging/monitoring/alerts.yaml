@@ -155,7 +155,7 @@ groups:
 
       # The conditions that have no rule of their own, except those that an operator may have chosen, such as open_to_everyone.
       - alert: QuorateNodeCondition
-        expr: max by (job, kind) (quorate_condition{kind=~"certificate.*|client_.*|clock|duplicate_node|journal|key_index|listener_missing|metadata_stopped|open_files|removal_waits|still_leads"}) > 0
+        expr: max by (job, kind) (quorate_condition{kind=~"certificate.*|client_.*|clock|duplicate_node|journal|key_index|listener_missing|metadata_stopped|open_files|removal_waits|shared_address|still_leads"}) > 0
         for: 5m
         labels: { severity: warning }
         annotations:

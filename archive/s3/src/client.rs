@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 use quorate_archive::OBJECT_BYTES_MAX;
 use quorate_cluster_config::Address;
 use quorate_protocol::{
-    ConnectAttempt, connect_tcp,
+    ConnectAttempt, await_addresses, connect_tcp,
     tls::{Tls, TlsClient},
 };
 use tokio::{
@@ -40,6 +40,8 @@ use crate::{
 };
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time for which the IP addresses of an endpoint without TLS are used while its name cannot be resolved.
+const PLAIN_ADDRESS_AGE_MAX: Duration = Duration::from_secs(300);
 /// The time for which an idle connection is reused. Servers and load balancers drop them later, at times silently.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(15);
 
@@ -75,6 +77,11 @@ impl Client {
     async fn connection(&self, address: &Address, is_plain: bool) -> io::Result<Connection> {
         if let Some(connection) = self.reuse().await {
             return Ok(connection);
+        }
+        // Without TLS, nothing would notice that an old IP address now belongs to another server.
+        if let Some(since) = std::time::Instant::now().checked_sub(PLAIN_ADDRESS_AGE_MAX).filter(|_| is_plain) {
+            let found = await_addresses(address, since, CONNECT_TIMEOUT).await;
+            found.map_err(|why| error::unreachable(ErrorKind::ConnectionRefused, address, why))?;
         }
         let stream = connect_tcp(address, CONNECT_TIMEOUT).await.map_err(|why| match why.kind() {
             ErrorKind::TimedOut => error::unreachable(ErrorKind::TimedOut, address, why),

@@ -56,7 +56,9 @@ fn other_node(member: &Member, address: &Address) -> Result<Option<NodeId>, Stri
         return Ok(None);
     }
     let state = member.metadata.state();
-    let node = state.nodes().find(|node| node.place.client_address == *address).map(|node| node.id);
+    // A node that has lost its disk stays registered beside its successor for a while.
+    let at_address = state.nodes().filter(|node| node.place.client_address == *address).map(|node| node.id);
+    let node = at_address.max_by_key(|node| (member.peer_statuses.is_up(*node), *node));
     let node = node.ok_or("this address no longer belongs to a node of the cluster")?;
     Ok(Some(node).filter(|node| *node != member.identity.node))
 }

@@ -21,8 +21,8 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 The cluster is healthy if clients can write and read, and all replicas are in sync. It is unhealthy (exit \
 code 1) if a node is down, a replica has failed or is corrupt, a partition is leaderless or under-replicated, the \
 metadata group has no leader, or a node reports a condition that prevents it from working, such as a full disk. Other \
-conditions are printed as notes and do not affect the exit code. They include the topics that the loss of one node \
-or rack would stop.
+conditions are printed as notes and do not affect the exit code. They include topics with fewer replicas than \
+the nodes allow, and, with three or more racks, topics that the loss of one would stop.
 
 With --watch, the status is printed each time it changes. With --watch and --exit-when-healthy, the command exits once \
 the cluster is healthy, and fails if that takes longer than --timeout.

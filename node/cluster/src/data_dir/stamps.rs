@@ -143,8 +143,10 @@ impl Stamps {
             } else if found.generation < lowest {
                 Some("it is older than store/, so this node has run with another directory in its place".to_owned())
             } else {
-                (found.generation > highest)
-                    .then(|| "it is newer than store/, so this node has run with another store".to_owned())
+                (found.generation > highest).then(|| {
+                    "it is newer than store/, so this node has run with another store, or this one has lost writes"
+                        .to_owned()
+                })
             }
         };
         let problem = match &self.find(part)?[..] {

@@ -37,7 +37,7 @@ pub(crate) async fn report_layout(member: Arc<Member>) {
         let lasting =
             std::mem::replace(&mut shared_before, shared.clone()).filter(|before| Some(before) == shared.as_ref());
         // All clients may be using the other listeners.
-        let unhealthy = member.config.listeners.is_empty();
+        let unhealthy = !state.as_ref().is_some_and(|state| has_distinct_listeners(&member, state, is_up));
         member.task_conditions.set(
             SHARED_ADDRESS,
             lasting.map(|message| Condition { unhealthy, ..member.unhealthy(SHARED_ADDRESS, message) }),
@@ -48,6 +48,15 @@ pub(crate) async fn report_layout(member: Arc<Member>) {
             member.set_notice(RACK_TOLERANCE, state.as_ref().and_then(|state| rack_tolerance(state, &voters)));
         }
     }
+}
+
+/// Returns true if each running node has an address of its own for one of the further listeners.
+fn has_distinct_listeners(member: &Member, state: &MetadataState, is_up: impl Fn(NodeId) -> bool) -> bool {
+    member.config.listeners.iter().any(|listener| {
+        let mut seen = BTreeSet::new();
+        let mut up = state.nodes().filter(|row| is_up(row.id));
+        up.all(|row| member.listener_address(row.id, &listener.name).is_some_and(|address| seen.insert(address)))
+    })
 }
 
 fn shared_address(state: &MetadataState, is_up: impl Fn(NodeId) -> bool) -> Option<String> {
