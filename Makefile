@@ -129,6 +129,7 @@ ONLY_LASTING := --seconds 1 --faults 0 --no-archive --no-transactions --no-key-s
 simulate-ci: chaos-programs
 	"$(CHAOS)" simulate --seeds covering
 	"$(CHAOS)" simulate --seeds 61-61 --check-replay
+	"$(CHAOS)" simulate --seeds 1 --lifetime=6
 	first=$$((0x$$(git rev-parse --short=7 HEAD) % 3 * 6 + 1)); "$(CHAOS)" simulate --seeds $$first-$$((first + 5)) $(ONLY_LASTING)
 
 # The configure script of librdkafka does not quote its working directory.

@@ -2,6 +2,7 @@
 //!
 //! * [`chaos`]: seeded runs, each with a cluster, a workload, faults and a verdict.
 //! * [`simulation`]: the same runs in virtual time, inside one process, with options that the seed chooses.
+//! * [`lifetime`]: one simulated cluster through dozens of events in sequence.
 //! * [`proxy`]: the network between the nodes. Each directed link can be cut, delayed and reset.
 //! * [`netns`]: the same with kernel network namespaces, where the system lets users create them.
 //! * [`history`] and [`checker`]: the operations of all clients, and pure functions that check them.
@@ -15,6 +16,7 @@ pub mod chaos;
 pub mod checker;
 pub mod harness;
 pub mod history;
+pub mod lifetime;
 pub mod lines;
 pub mod netns;
 pub mod node_faults;

@@ -16,6 +16,7 @@ use quorate_chaos_tests::{
     chaos::{self, LastingFault, Outcome, Procedure, nemesis::NemesisKind},
     harness::children_cpu_time,
     history::ClientKind,
+    lifetime::{self, Event},
     simulation::{Limits, Run, SECONDS, Seeds, Simulator, scenario},
 };
 use quorate_testing::simulation::{IS_SUPPORTED, add_to_trace, is_simulated};
@@ -34,6 +35,20 @@ const CONCLUSIVE_SEEDS: u64 = 60;
 const OPEN_FILES_MAX: u64 = 4_096;
 /// The time between two progress lines, unless stderr is a terminal.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
+/// The options that have no meaning for a lifetime.
+const CHAOS_OPTIONS: [&str; 11] = [
+    "nemesis",
+    "clients",
+    "procedure",
+    "lasting",
+    "no_procedures",
+    "compaction",
+    "transactions",
+    "key_streams",
+    "archive",
+    "faults",
+    "seconds",
+];
 
 #[derive(Debug, Args)]
 #[command(
@@ -42,7 +57,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 
 Examples:
   quorate-chaos simulate --seeds 1-1000
-  quorate-chaos simulate --seed 17 --faults 3,8"
+  quorate-chaos simulate --seed 17 --faults 3,8
+  quorate-chaos simulate --seeds 1-10 --lifetime"
 )]
 pub(crate) struct Arguments {
     /// Run one seed, and print its verdict and its trace
@@ -67,6 +83,13 @@ pub(crate) struct Arguments {
     /// Instead of the procedures, inject one of these faults, and heal it only once the cluster has coped with it [without a value: any]
     #[arg(long, value_name = "FAULT,…", value_delimiter = ',', num_args = 0.., conflicts_with = "procedure")]
     lasting: Option<Vec<LastingFault>>,
+    /// Instead of a chaos run, take one cluster through this many events in sequence, and check it after each [without a value: 24]
+    #[arg(long, value_name = "N", num_args = 0..=1, default_missing_value = "24", conflicts_with_all = CHAOS_OPTIONS,
+        value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    lifetime: Option<u32>,
+    /// The kinds of events in a lifetime [default: all]
+    #[arg(long, value_name = "KIND,…", value_delimiter = ',', requires = "lifetime")]
+    event: Vec<Event>,
     /// Skip the procedures and the final rebalance, which take much of a seed's CPU time
     #[arg(long, conflicts_with = "procedure")]
     no_procedures: bool,
@@ -133,6 +156,8 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
         has_key_streams: (arguments.key_streams || arguments.no_key_streams).then_some(arguments.key_streams),
         has_archive: (arguments.archive || arguments.no_archive).then_some(arguments.archive),
         faults: arguments.faults.as_ref().map(|faults| faults.iter().copied().filter(|fault| *fault > 0).collect()),
+        lifetime: arguments.lifetime,
+        events: arguments.event.clone(),
     };
     let ran = match arguments.seed {
         Some(seed) if is_simulated() => run_here(seed, &limits),
@@ -146,11 +171,27 @@ fn run_here(seed: u64, limits: &Limits) -> io::Result<ExitCode> {
     // Nodes report their limit to each other. If it cannot be set, the trace only differs from that on other machines.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: Some(OPEN_FILES_MAX), ..getrlimit(Resource::Nofile) });
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    if let Some(count) = limits.lifetime {
+        let exit_code = runtime.block_on(run_lifetime(seed, count, limits));
+        runtime.shutdown_background();
+        return exit_code;
+    }
     let verdict = runtime.block_on(chaos::run(&scenario(seed, limits)))?;
     add_to_trace(crc32c::crc32c(&fs::read("history.jsonl")?).into());
     say!("{verdict}");
     runtime.shutdown_background();
     Ok(exit_code(verdict.outcome))
+}
+
+async fn run_lifetime(seed: u64, count: u32, limits: &Limits) -> io::Result<ExitCode> {
+    let mut events = Vec::new();
+    let result = lifetime::run(seed, count, &limits.events, |event| events.push(event.to_owned())).await;
+    fs::write("verdict.json", json!({ "events": events, "defects": result.as_ref().err().as_slice() }).to_string())?;
+    let verdict = result.as_ref().map_or("violated", |()| "passed");
+    say!("seed {seed}: {verdict}\n{}", events.join("\n"));
+    let Err(violation) = result else { return Ok(exit_code(Outcome::Passed)) };
+    say!("  defect        {violation}\n  replay        {}", limits.command(seed));
+    Ok(exit_code(Outcome::Violated))
 }
 
 /// The results so far.
@@ -234,7 +275,8 @@ fn run_all(simulator: &Simulator, arguments: &Arguments, output: Format) -> io::
         if !has_failed || arguments.keep_going {
             return ControlFlow::Continue(());
         }
-        first_failure = Some(run).filter(|run| !run.has_passed());
+        // The events of a lifetime depend on each other, so none can be left out.
+        first_failure = Some(run).filter(|run| !run.has_passed() && simulator.limits.lifetime.is_none());
         ControlFlow::Break(())
     });
     if is_terminal {
@@ -285,7 +327,10 @@ fn show(run: &mut Run, differing: Option<&mut Run>, output: Format) -> Value {
             Some(start) => say!("{}", run.process.output[start..].trim_end()),
             None => say!("seed {}: aborted with {}\n{}", run.seed, run.process.status, run.process.output.trim_end()),
         }
-        say!("  report        {}\n  trace {trace}", directory.join("report.html").display());
+        match directory.join("report.html") {
+            report if report.exists() => say!("  report        {}\n  trace {trace}", report.display()),
+            _ => say!("  results       {}\n  trace {trace}", directory.display()),
+        }
         if let Some((trace, directory)) = &other {
             say!("  the seed did not replay: a second run had the trace {trace}; see {}", directory.display());
         }

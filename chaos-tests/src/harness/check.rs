@@ -32,7 +32,7 @@ pub struct Consumed {
 }
 
 /// The value of a record: its writer and number, followed by filler that depends on the number.
-pub(super) fn value(writer: u32, number: u64) -> Bytes {
+pub(crate) fn value(writer: u32, number: u64) -> Bytes {
     let mut value = format!("{writer} {number} ");
     while value.len() < VALUE_BYTES {
         value.push(char::from(b'a' + ((number + value.len() as u64) % 26) as u8));
@@ -45,7 +45,7 @@ pub(super) fn value(writer: u32, number: u64) -> Bytes {
 ///
 /// # Errors
 /// The first violation, as one line.
-pub(super) fn check(acknowledged: &[Acknowledged], consumed: &[Consumed]) -> Result<(), String> {
+pub(crate) fn check(acknowledged: &[Acknowledged], consumed: &[Consumed]) -> Result<(), String> {
     let mut next_offsets: BTreeMap<u32, u64> = BTreeMap::new();
     let mut last_numbers: BTreeMap<(u32, u32), u64> = BTreeMap::new();
     let mut places = BTreeMap::new();

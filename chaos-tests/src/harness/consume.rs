@@ -14,21 +14,28 @@ const POLL_WAIT: Duration = Duration::from_millis(200);
 /// # Panics
 /// If that fails or takes too long.
 pub async fn consume_all(client: &Client, topic: &TopicName) -> Vec<Consumed> {
-    let consumer = client.consumer(topic).from(Position::First).build().await;
-    let mut consumer = consumer.unwrap_or_else(|error| panic!("{error}"));
-    let ends = consumer.end_offsets().await.unwrap_or_else(|error| panic!("{error}"));
+    read_all(client, topic).await.unwrap_or_else(|why| panic!("{why}"))
+}
+
+/// Like [`consume_all`], but returns the reason for a failure.
+pub(crate) async fn read_all(client: &Client, topic: &TopicName) -> Result<Vec<Consumed>, String> {
+    let failed = |error: quorate::Error| format!("cannot read {topic}: {error}");
+    let mut consumer = client.consumer(topic).from(Position::First).build().await.map_err(failed)?;
+    let ends = consumer.end_offsets().await.map_err(failed)?;
     let deadline = Instant::now() + READ_MAX;
     let mut records = Vec::new();
     while ends.iter().any(|(partition, end)| consumer.position(*partition).is_none_or(|position| position < *end)) {
-        assert!(Instant::now() < deadline, "{topic} was not read within {READ_MAX:?}: {consumer:?}");
-        let polled = consumer.poll(POLL_WAIT).await.unwrap_or_else(|error| panic!("{error}"));
+        if Instant::now() >= deadline {
+            return Err(format!("{topic} was not read within {READ_MAX:?}: {consumer:?}"));
+        }
+        let polled = consumer.poll(POLL_WAIT).await.map_err(failed)?;
         records.extend(polled.into_iter().map(|consumed| Consumed {
             partition: consumed.partition,
             offset: consumed.offset,
             value: consumed.record.value.unwrap_or_default(),
         }));
     }
-    records
+    Ok(records)
 }
 
 /// Checks that no record failed, and that the topic contains exactly the acknowledged records, once and in order.

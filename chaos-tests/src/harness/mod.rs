@@ -15,10 +15,11 @@ mod wait;
 mod writers;
 
 pub use binaries::{binary, find_binary};
-use check::check;
 pub use check::{Acknowledged, Consumed};
+pub(crate) use check::{check, value};
 pub use cli::{Cli, Ran, recommended};
 pub use cluster::{Cluster, all_up, connect, create_topic, replicas_agree, servers, try_connect};
+pub(crate) use consume::read_all;
 pub use consume::{assert_exactly_once, consume_all};
 pub use node::{Memory, Node, NodeKind, WayIn, children_cpu_time};
 pub use ports::free_ports;

@@ -11,6 +11,7 @@ use crate::{
     },
     harness::NodeKind,
     history::ClientKind,
+    lifetime::Event,
 };
 
 /// Distinct from the streams of the plan and of the clients.
@@ -55,6 +56,10 @@ pub struct Limits {
     pub has_archive: Option<bool>,
     /// The numbers of the planned faults that are injected, if not all.
     pub faults: Option<BTreeSet<u64>>,
+    /// The number of events, if each seed is the [lifetime](crate::lifetime) of a cluster instead of a chaos run.
+    pub lifetime: Option<u32>,
+    /// The kinds of events in a lifetime, unless empty.
+    pub events: Vec<Event>,
 }
 
 impl Limits {
@@ -79,13 +84,16 @@ impl Limits {
             self.has_key_streams.map(|is_on| if is_on { "--key-streams" } else { "--no-key-streams" }.to_owned()),
             self.has_archive.map(|is_on| if is_on { "--archive" } else { "--no-archive" }.to_owned()),
             faults,
+            self.lifetime.map(|count| format!("--lifetime={count}")),
+            list("event", self.events.iter().map(ToString::to_string).collect()),
             self.lasting.as_ref().map(|faults| {
                 list("lasting", faults.iter().map(|fault| fault.name()).collect())
                     .unwrap_or_else(|| "--lasting".to_owned())
             }),
         ];
-        let fixed = ["simulate".to_owned(), format!("--seed={seed}"), format!("--seconds={}", self.seconds)];
-        fixed.into_iter().chain(optional.into_iter().flatten()).collect()
+        let fixed = ["simulate".to_owned(), format!("--seed={seed}")];
+        let seconds = self.lifetime.is_none().then(|| format!("--seconds={}", self.seconds));
+        fixed.into_iter().chain(seconds).chain(optional.into_iter().flatten()).collect()
     }
 
     /// Returns the command that replays a seed with these limits.

@@ -21,7 +21,7 @@ use super::{
     affinity::{cpus, pin},
     scenario,
 };
-use crate::chaos::nemesis::plan;
+use crate::{chaos::nemesis::plan, lifetime::CPU_TIME_PER_EVENT_MAX};
 
 /// The number of characters at the start of a defect, without digits, that identify its kind.
 const DEFECT_KIND_LENGTH: usize = 40;
@@ -117,11 +117,11 @@ impl Simulator {
             "GLIBC_TUNABLES",
             "glibc.malloc.tcache_count=500:glibc.malloc.trim_threshold=0x4000000:glibc.malloc.mmap_threshold=0x2000000",
         );
-        let process = run_scheduled(
-            command.envs(self.variables.iter().cloned()),
-            seed,
-            Duration::from_secs(self.limits.seconds),
-        )?;
+        let duration = match self.limits.lifetime {
+            Some(events) => CPU_TIME_PER_EVENT_MAX * events,
+            None => Duration::from_secs(self.limits.seconds),
+        };
+        let process = run_scheduled(command.envs(self.variables.iter().cloned()), seed, duration)?;
         let verdict =
             fs::read(directory.path().join("verdict.json")).ok().and_then(|text| serde_json::from_slice(&text).ok());
         Ok(Run { seed, process, verdict: verdict.unwrap_or_default(), directory })

@@ -4,11 +4,7 @@ use std::{collections::BTreeSet, fmt::Display, time::Duration};
 
 use quorate::{Client, ClusterInfo, ErrorCode, NodeState, Record, TopicConfig, TopicInfo, TopicName};
 use quorate_faulty_vfs::SplitMix64;
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
-    time::{Instant, sleep, timeout},
-};
+use tokio::time::{Instant, sleep};
 
 use crate::{
     chaos::{
@@ -23,8 +19,6 @@ use crate::{
 
 /// The timeout of a request, with its retries.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-const PROBE_RESPONSE_BYTES_MAX: u64 = 4096;
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// The timeout for all tasks to end. A node on which a new replica has failed gets no other for a minute, and for two
 /// minutes after a second failure.
@@ -170,19 +164,7 @@ impl<'a> Operator<'a> {
 
     /// Succeeds if a node responds to a request for this path of its HTTP port with status 200.
     pub(super) async fn probe(&self, number: u64, path: &str) -> Result<(), String> {
-        let address = self.cluster.nodes[number as usize - 1].http_address().ok_or("the node has no HTTP port")?;
-        let get = async {
-            let mut stream = TcpStream::connect(address).await?;
-            let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
-            stream.write_all(request.as_bytes()).await?;
-            let mut response = String::new();
-            stream.take(PROBE_RESPONSE_BYTES_MAX).read_to_string(&mut response).await.map(|_| response)
-        };
-        match timeout(PROBE_TIMEOUT, get).await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-            Ok(response) if response.starts_with("HTTP/1.1 200") => Ok(()),
-            Ok(response) => Err(format!("node {number} responds: {}", response.lines().last().unwrap_or_default())),
-            Err(error) => Err(format!("node {number} does not respond: {error}")),
-        }
+        self.cluster.nodes[number as usize - 1].probe(path).await.map_err(|why| format!("node {number} {why}"))
     }
 
     /// Waits until a condition holds in the healed cluster.

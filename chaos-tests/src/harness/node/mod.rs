@@ -2,6 +2,7 @@
 
 mod host;
 mod logs;
+mod probe;
 mod process;
 mod simulated;
 

@@ -1,0 +1,214 @@
+//! The events in the lifetime of a cluster. The operator does only what the manual requires.
+
+use std::fmt;
+
+use clap::ValueEnum;
+use quorate::NodeId;
+
+use super::{
+    Lifetime, failed,
+    machines::{MACHINES_MIN, RACKS, REBUILD_AFTER_SECONDS},
+};
+use crate::{harness::free_ports, node_faults::NodeFaults};
+
+/// The longest outage. Some end before the rebuild, some during it, and some after it.
+const OUTAGE_SECONDS_MAX: u64 = 2 * REBUILD_AFTER_SECONDS;
+/// The longest fault that must end before a rebuild begins.
+const BRIEF_SECONDS_MAX: u64 = REBUILD_AFTER_SECONDS / 4;
+
+/// A kind of event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[non_exhaustive]
+pub enum Event {
+    /// A node restarts with an empty disk
+    LostDisk,
+    /// A node starts before its volume is mounted, and then again with it
+    LateVolume,
+    /// A node restarts with a corrupt journal
+    Corruption,
+    /// The power fails, and some disks return errors while the nodes start
+    StartupErrors,
+    /// Another program fills a disk for a while
+    FullDisk,
+    /// A rack is down for a while
+    RackOutage,
+    /// A node restarts at other addresses
+    NewAddress,
+    /// Each node restarts as soon as the previous one passes the readiness probe
+    Rollout,
+    /// A node is added, or removed if there is a spare one
+    Resize,
+}
+
+impl fmt::Display for Event {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.to_possible_value().map_or(Ok(()), |value| formatter.write_str(value.get_name()))
+    }
+}
+
+impl Lifetime {
+    /// Returns once the cause of the event has ended. The cluster may still be healing.
+    pub(super) async fn inject(&mut self, event: Event, machine: usize) -> Result<(), String> {
+        match event {
+            // A node rejoins only once a day, and the manual then advises a new disk.
+            Event::Corruption if self.machines.all[machine].set_aside.is_empty() => self.corrupt(machine).await,
+            Event::LostDisk | Event::Corruption => self.lose_disk(machine).await,
+            Event::LateVolume => self.mount_late(machine).await,
+            Event::StartupErrors => self.start_with_errors().await,
+            Event::FullDisk => self.fill_disk(machine).await,
+            Event::RackOutage => self.lose_rack(machine).await,
+            Event::NewAddress => self.change_address(machine).await,
+            Event::Rollout => self.roll_out(machine).await,
+            Event::Resize => self.resize(machine).await,
+        }
+    }
+
+    async fn id_of(&mut self, machine: usize) -> Result<NodeId, String> {
+        self.wait("a node is up", async |this, client| {
+            this.machines.all[machine].id(&client.cluster_info().await.map_err(failed)?)
+        })
+        .await
+    }
+
+    async fn wait_for_new_id(&mut self, machine: usize, old: NodeId) -> Result<(), String> {
+        self.wait("the machine has a new node", async |this, client| {
+            let id = this.machines.all[machine].id(&client.cluster_info().await.map_err(failed)?)?;
+            if id == old { Err(format!("it is still node {old}")) } else { Ok(()) }
+        })
+        .await
+    }
+
+    /// Restarts a machine whose data is gone.
+    async fn replace_node(&mut self, machine: usize, old: NodeId) -> Result<(), String> {
+        self.check_degraded().await?;
+        self.machines.start_node(machine);
+        let client = self.machines.client().await?;
+        let deleted = self.workload.delete_topics_of(&client, old).await?;
+        self.wait_for_new_id(machine, old).await?;
+        for replication_factor in deleted {
+            self.workload.add_topic(&client, replication_factor).await?;
+        }
+        Ok(())
+    }
+
+    async fn lose_disk(&mut self, machine: usize) -> Result<(), String> {
+        let old = self.id_of(machine).await?;
+        let lost = &mut self.machines.all[machine];
+        lost.node.kill_9();
+        lost.node.wipe().map_err(|error| error.to_string())?;
+        lost.set_aside.clear();
+        self.replace_node(machine, old).await
+    }
+
+    async fn corrupt(&mut self, machine: usize) -> Result<(), String> {
+        let old = self.id_of(machine).await?;
+        let damaged = &mut self.machines.all[machine];
+        damaged.node.kill_9();
+        let journal = damaged.node.data_dir.join("journal/current");
+        damaged.node.alter_file(&journal, |bytes| bytes[10] ^= 1).map_err(|error| error.to_string())?;
+        damaged.set_aside = damaged.node.replica_directories();
+        damaged.may_exit = true;
+        self.replace_node(machine, old).await
+    }
+
+    async fn mount_late(&mut self, machine: usize) -> Result<(), String> {
+        let old = self.id_of(machine).await?;
+        let unmounted = self.machines.without_volume(machine);
+        let mut mounted = std::mem::replace(&mut self.machines.all[machine].node, unmounted);
+        mounted.kill_9();
+        self.machines.start_node(machine);
+        self.wait_for_new_id(machine, old).await?;
+        self.pass_time(BRIEF_SECONDS_MAX).await?;
+        let mut unmounted = std::mem::replace(&mut self.machines.all[machine].node, mounted);
+        unmounted.try_stop().await?;
+        unmounted.wipe().map_err(|error| error.to_string())?;
+        self.machines.start_node(machine);
+        Ok(())
+    }
+
+    async fn start_with_errors(&mut self) -> Result<(), String> {
+        let before = self.wait_until_healed().await?;
+        let none = NodeFaults::default();
+        let faults = [
+            none,
+            NodeFaults { syncs_fail: true, ..none },
+            NodeFaults { reads_fail: true, ..none },
+            NodeFaults { writes_fail: true, ..none },
+            NodeFaults { store_fails: true, ..none },
+        ];
+        self.machines.all.iter_mut().for_each(|machine| machine.node.kill_9());
+        for index in 0..self.machines.all.len() {
+            let fault = faults[self.below(faults.len())];
+            self.machines.all[index].node.set_faults(fault)?;
+            self.machines.all[index].may_exit = fault != none;
+            self.machines.start_node(index);
+        }
+        self.pass_time(BRIEF_SECONDS_MAX).await?;
+        self.machines.all.iter().try_for_each(|machine| machine.node.set_faults(none))?;
+        let after = self.wait_until_healed().await?;
+        match before.nodes.iter().find(|old| after.nodes.iter().all(|node| node.id != old.id)) {
+            Some(old) => Err(format!("node {} has given up its ID, although its data was intact", old.id)),
+            None => Ok(()),
+        }
+    }
+
+    async fn fill_disk(&mut self, machine: usize) -> Result<(), String> {
+        let faults = NodeFaults { full: true, no_space: self.random.chance(1, 2), ..NodeFaults::default() };
+        self.machines.all[machine].node.set_faults(faults)?;
+        self.check_degraded().await?;
+        self.pass_time(OUTAGE_SECONDS_MAX).await?;
+        self.machines.all[machine].node.set_faults(NodeFaults::default())
+    }
+
+    async fn lose_rack(&mut self, machine: usize) -> Result<(), String> {
+        let lost = self.in_rack(self.machines.all[machine].rack);
+        lost.iter().for_each(|index| self.machines.all[*index].node.kill_9());
+        self.check_degraded().await?;
+        self.pass_time(OUTAGE_SECONDS_MAX).await?;
+        lost.into_iter().for_each(|index| self.machines.start_node(index));
+        Ok(())
+    }
+
+    fn in_rack(&self, rack: &str) -> Vec<usize> {
+        (0..self.machines.all.len()).filter(|index| self.machines.all[*index].rack == rack).collect()
+    }
+
+    async fn change_address(&mut self, machine: usize) -> Result<(), String> {
+        let node = &mut self.machines.all[machine].node;
+        node.try_stop().await?;
+        let ports = free_ports(2);
+        node.client_port = ports[0];
+        node.peer_port = ports[1];
+        self.machines.start_node(machine);
+        Ok(())
+    }
+
+    async fn roll_out(&mut self, first: usize) -> Result<(), String> {
+        let count = self.machines.all.len();
+        for machine in (0..count).cycle().skip(first).take(count) {
+            self.machines.all[machine].node.try_stop().await?;
+            self.wait_for_progress(true).await?;
+            self.machines.start_node(machine);
+            self.wait("the node has caught up", async |this, _| {
+                this.machines.all[machine].node.probe("/readyz?caught-up").await
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    async fn resize(&mut self, machine: usize) -> Result<(), String> {
+        let mut racks = RACKS.into_iter().map(|rack| self.in_rack(rack));
+        let Some(largest) = racks.find(|machines| machines.len() > MACHINES_MIN / RACKS.len()) else {
+            let added = self.machines.add(self.machines.all[machine].rack);
+            self.machines.start_node(added);
+            return Ok(());
+        };
+        let leaving = largest[machine % largest.len()];
+        let id = self.id_of(leaving).await?;
+        self.machines.client().await?.remove_node(id, Some(quorate::Departure::Serving)).await.map_err(failed)?;
+        // It runs until it has been removed, and is not restarted.
+        let _leaving = self.machines.all.remove(leaving);
+        self.wait_until_healed().await.map(drop)
+    }
+}
