@@ -33,7 +33,8 @@ pub struct NodeLoad {
     pub replicas: u32,
     /// Partitions whose preferred leader it is.
     pub leaders: u32,
-    /// The size of all its replicas at which its disk would be full, in bytes. `None` if it is unknown.
+    /// The size of all its replicas at which its disk would be full, in bytes. `None` if it is unknown. With 0, a rebalance moves
+    /// replicas away from it even if it is not live.
     pub capacity: Option<u64>,
 }
 

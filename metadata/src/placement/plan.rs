@@ -285,12 +285,14 @@ impl<'a> Planner<'a> {
     }
 
     fn next_even(&self) -> Option<(usize, NodeId, NodeId)> {
-        let takes = |node: &&NodeId| self.takes_replicas(**node) && self.answers(**node);
+        let takes =
+            |node: &&NodeId| self.takes_replicas(**node) && (self.answers(**node) || self.capacity(**node) == Some(0));
+        let takes_more = |node: NodeId| self.takes_more(node) && self.usage_with(node, 0) < USAGE_MAX_PERCENT;
         let mut ranked: Vec<_> = self.carried.keys().filter(takes).map(|node| (self.carried(*node), *node)).collect();
         ranked.sort_unstable();
         // Try the fullest nodes first, and for each the emptiest nodes first.
         for ((most, _), drop) in ranked.iter().rev() {
-            for ((least, _), add) in ranked.iter().filter(|(_, add)| self.takes_more(*add)) {
+            for ((least, _), add) in ranked.iter().filter(|(_, add)| takes_more(*add)) {
                 if *most < least + 2 {
                     break;
                 }
@@ -327,8 +329,10 @@ impl<'a> Planner<'a> {
             return None;
         }
         let mut there = self.going(*from, *to);
-        // A swap frees space on the node with the most bytes, so that one needs no room.
-        let mut back = Vec::from_iter((0..self.partitions.len()).filter(|at| self.may_go(*at, *to, *from)));
+        // A swap frees space on the node with the most bytes, but that one may get its new replica first.
+        let fits =
+            |at: &usize| self.usage_with(*from, self.partitions[*at].bytes) < 100 && self.may_go(*at, *to, *from);
+        let mut back = Vec::from_iter((0..self.partitions.len()).filter(fits));
         there.sort_unstable_by_key(|at| (std::cmp::Reverse(self.partitions[*at].bytes), *at));
         back.sort_unstable_by_key(|at| (self.partitions[*at].bytes, *at));
         there.truncate(SWAPS_LOOKED_AT);
@@ -361,7 +365,7 @@ impl<'a> Planner<'a> {
 
     /// The partitions that may go from one node to another, and for which that has room.
     fn going(&self, from: NodeId, to: NodeId) -> Vec<usize> {
-        (0..self.partitions.len()).filter(|at| self.may_go(*at, from, to) && self.has_room(to, *at)).collect()
+        (0..self.partitions.len()).filter(|at| self.has_room(to, *at) && self.may_go(*at, from, to)).collect()
     }
 
     /// The best partition to move from one node to another: it must not span fewer domains afterwards, and it should

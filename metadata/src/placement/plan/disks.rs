@@ -34,7 +34,7 @@ pub fn plan_disk_balance(
 }
 
 impl Planner<'_> {
-    fn capacity(&self, node: NodeId) -> Option<u64> {
+    pub(super) fn capacity(&self, node: NodeId) -> Option<u64> {
         self.nodes.get(&node)?.capacity
     }
 

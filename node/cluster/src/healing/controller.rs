@@ -10,7 +10,8 @@ use std::{
 
 use quorate_cluster_config::NodeId;
 use quorate_metadata::{
-    Change, HealingChange, Leaving, MetadataCommand, MoveStep, NodeRow, Placed, RebuildCause, plan_rebuild,
+    Change, HealingChange, Leaving, MetadataCommand, MetadataState, MoveStep, NodeRow, Placed, RebuildCause,
+    plan_rebuild,
 };
 
 use super::{
@@ -20,7 +21,7 @@ use super::{
 use crate::{health::fitness::Action, peers::Fitness};
 
 /// The number of replicas that are rebuilt at once. Holds and free space are checked again before more are started.
-pub(super) const AT_ONCE: usize = 32;
+const AT_ONCE: usize = 32;
 /// The time for which a node must work before its rebuild ends.
 const RECOVERED_AFTER: Duration = Duration::from_secs(30);
 /// The delay after a hold has ended, because the nodes of a rack or a maintenance do not all return at once.
@@ -178,14 +179,19 @@ impl Controller {
     }
 }
 
+/// Returns true if these are two nodes with the same peer address.
+pub(super) fn shares_address(state: &MetadataState, one: NodeId, other: NodeId) -> bool {
+    let address = |node| state.node(node).map(|row| &row.place.peer_address);
+    one != other && address(one) == address(other)
+}
+
 /// Returns the space that each node has left for the replicas of node `lost`. `planned` has the space that the partitions need.
 fn room(outlook: &Outlook<'_>, lost: NodeId, planned: &[Placed]) -> BTreeMap<NodeId, u64> {
     let needed = bytes_by_node(planned);
-    let address = |node| outlook.state.node(node).map(|row| &row.place.peer_address);
     let left = |node: NodeId, free: u64| {
         let usable = free.saturating_add(outlook.disks.get(&node).map_or(0, |disk| disk.stored));
         // A successor needs no headroom: the cluster only returns to its former state.
-        let usable = if address(node) == address(lost) { with_headroom(usable) } else { usable };
+        let usable = if shares_address(outlook.state, lost, node) { with_headroom(usable) } else { usable };
         if free == 0 { 0 } else { usable.saturating_sub(needed.get(&node).copied().unwrap_or(0)) }
     };
     outlook.vitals.iter().map(|(node, vitals)| (*node, left(*node, vitals.room_bytes))).collect()
@@ -199,7 +205,12 @@ fn plan(
     avoided: &BTreeSet<NodeId>,
 ) -> Result<Vec<Change>, &'static str> {
     let state = outlook.state;
-    let planned = &with_needed_space(state, planned, &outlook.disks);
+    // A partition that retention has trimmed has reached its size, and a successor only restores the former placement.
+    let trimmed = outlook.partitions_with(|replica| replica.log_start_offset > 0);
+    let is_replaced =
+        outlook.vitals.keys().any(|new| outlook.is_target(*new, avoided) && shares_address(state, node, *new));
+    let may_grow = |partition| !is_replaced && !trimmed.contains(&partition);
+    let planned = &with_needed_space(state, planned, &outlook.disks, may_grow);
     let mut room = room(outlook, node, planned);
     #[cfg(feature = "planted-bugs")]
     if quorate_planted_bugs::PlantedBug::RebuildIgnoresSpace.is_planted() {

@@ -11,7 +11,7 @@ use quorate_cluster_config::NodeId;
 use quorate_metadata::{MetadataCommand, Placed, USAGE_MAX_PERCENT, plan_disk_balance};
 
 use super::{
-    controller::{AT_ONCE, Decision},
+    controller::{Decision, shares_address},
     holds::Outlook,
 };
 use crate::{health::fitness::Action, peers::Fitness};
@@ -19,6 +19,8 @@ use crate::{health::fitness::Action, peers::Fitness};
 /// The time for which a disk must be filling up before replicas leave it. It outlasts a retention check and the deletion of replicas
 /// that have left.
 const DELAY: Duration = Duration::from_secs(60);
+/// The maximum number of reassignments in one plan.
+const AT_ONCE: usize = 256;
 
 /// The time for which each disk has been filling up, since the last plan or reassignment for it.
 #[derive(Debug, Default)]
@@ -83,13 +85,19 @@ fn plan(
     avoided: &BTreeSet<NodeId>,
 ) -> Option<MetadataCommand> {
     let state = outlook.state;
-    let targets = Vec::from_iter(outlook.disks.keys().copied().filter(|node| outlook.is_target(*node, avoided)));
+    let mut targets = Vec::from_iter(outlook.disks.keys().copied().filter(|node| outlook.is_target(*node, avoided)));
+    // A node at the address of another one may only lack its volume, and mounting that would hide its replicas.
+    targets.retain(|target| !state.nodes().any(|other| shares_address(state, other.id, *target)));
+    // A new replica may be unable to copy the log past the damage.
+    let damaged = outlook.partitions_with(|replica| replica.failure.is_some());
     let mut loads = state.loads(&targets);
     loads.iter_mut().for_each(|load| load.capacity = outlook.disks.get(&load.node).map(|disk| disk.capacity));
     // The reserve of a full disk has room for a change of members.
     let can_change = |placed: &&Placed| {
         let working = placed.nodes.iter().filter(|node| outlook.fitness(**node) <= Fitness::Full);
-        2 * working.count() > placed.nodes.len() && state.move_of(placed.partition).is_none()
+        2 * working.count() > placed.nodes.len()
+            && state.move_of(placed.partition).is_none()
+            && !damaged.contains(&placed.partition)
     };
     let ready = BTreeSet::from_iter(planned.iter().filter(can_change).map(|placed| placed.partition));
     let changes = plan_disk_balance(planned, &loads, node, AT_ONCE, |partition| ready.contains(&partition));

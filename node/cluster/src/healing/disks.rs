@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use quorate_cluster_config::NodeId;
+use quorate_cluster_config::{NodeId, PartitionId};
 use quorate_metadata::{MetadataState, Placed, USAGE_MAX_PERCENT};
 
 use crate::{Member, peers::NodeStatus};
@@ -38,7 +38,12 @@ impl Member {
             let capacity = stored.saturating_add(available).saturating_sub(self.space.reserve());
             Some((status.node, Disk { stored, capacity }))
         };
-        self.peer_statuses.up().into_iter().chain([Arc::new(self.status())]).filter_map(disk).collect()
+        self.statuses().into_iter().filter_map(disk).collect()
+    }
+
+    /// Returns the statuses of the nodes that are up, including this one.
+    pub(crate) fn statuses(&self) -> Vec<Arc<NodeStatus>> {
+        self.peer_statuses.up().into_iter().chain([Arc::new(self.status())]).collect()
     }
 }
 
@@ -61,14 +66,16 @@ pub(super) fn bytes_by_node(partitions: &[Placed]) -> BTreeMap<NodeId, u64> {
 
 /// Returns the partitions with the space that a rebuild sets aside for them: their size with headroom. If retention keeps all disks from
 /// filling up, it must still do so afterward, and they get the size that they will grow to. Otherwise retention sizes say nothing
-/// about the space that is needed.
+/// about the space that is needed. Only partitions for which `may_grow` holds get more than their headroom.
 pub(super) fn with_needed_space(
     state: &MetadataState,
     partitions: &[Placed],
     disks: &BTreeMap<NodeId, Disk>,
+    may_grow: impl Fn(PartitionId) -> bool,
 ) -> Vec<Placed> {
     let grow = |placed: &Placed| {
-        let limit = size_limit(state, placed).unwrap_or(0).min(placed.bytes.saturating_mul(GROWTH_FACTOR_MAX));
+        let limit = size_limit(state, placed).filter(|_| may_grow(placed.partition)).unwrap_or(0);
+        let limit = limit.min(placed.bytes.saturating_mul(GROWTH_FACTOR_MAX));
         Placed { bytes: limit.max(placed.bytes), ..placed.clone() }
     };
     let mut grown: Vec<Placed> = partitions.iter().map(grow).collect();

@@ -1,15 +1,18 @@
 //! The reasons for which rebuilds and rejoins wait.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
-use quorate_cluster_config::NodeId;
+use quorate_cluster_config::{NodeId, PartitionId};
 use quorate_metadata::{MetadataState, Placed};
 use quorate_raft::WallClock;
 
 use super::disks::Disk;
 use crate::{
     Cluster, Member,
-    peers::{Fitness, Vitals},
+    peers::{Fitness, NodeStatus, ReplicaStatus, Vitals},
 };
 
 pub(super) const WHILE_PAUSED: &str = "healing is paused; see `quorate cluster healing resume`";
@@ -19,6 +22,8 @@ pub(super) struct Outlook<'a> {
     pub(super) state: &'a MetadataState,
     pub(super) vitals: BTreeMap<NodeId, Vitals>,
     pub(super) disks: BTreeMap<NodeId, Disk>,
+    /// The statuses of the nodes that are up.
+    pub(super) statuses: Vec<Arc<NodeStatus>>,
     pub(super) has_mixed_builds: bool,
     pub(super) now_ms: i64,
 }
@@ -30,6 +35,7 @@ impl<'a> Outlook<'a> {
             state,
             vitals: member.vitals(),
             disks: member.disks(),
+            statuses: member.statuses(),
             has_mixed_builds: builds.len() > 1,
             now_ms: member.clock.now_ms(),
         }
@@ -37,6 +43,12 @@ impl<'a> Outlook<'a> {
 
     pub(super) fn fitness(&self, node: NodeId) -> Fitness {
         self.vitals.get(&node).map_or(Fitness::Down, |vitals| vitals.fitness)
+    }
+
+    /// Returns the partitions that have such a replica.
+    pub(super) fn partitions_with(&self, is_such: impl Fn(&&ReplicaStatus) -> bool) -> BTreeSet<PartitionId> {
+        let replicas = self.statuses.iter().flat_map(|status| status.replicas.iter());
+        replicas.filter(is_such).map(|replica| replica.partition).collect()
     }
 
     /// Returns true if healing may put replicas on a node. `avoided` are the nodes on which new replicas have failed.

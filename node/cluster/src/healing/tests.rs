@@ -4,6 +4,7 @@ mod disks;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Duration,
 };
 
@@ -20,7 +21,7 @@ use super::{
     holds::Outlook,
     verdict::{Evidence, Verdict, can_rely_on, slowness},
 };
-use crate::peers::{Fitness, Vitals};
+use crate::peers::{Fitness, NodeStatus, Vitals};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PARTITION_BYTES: u64 = 100;
@@ -32,6 +33,7 @@ struct Cluster {
     vitals: BTreeMap<NodeId, Vitals>,
     has_mixed_builds: bool,
     partition_bytes: u64,
+    statuses: Vec<Arc<NodeStatus>>,
     controller: Controller,
     disk_balance: DiskBalance,
     messages: String,
@@ -93,6 +95,7 @@ impl Cluster {
             let outlook = Outlook {
                 disks: self.vitals.iter().filter(|(_, vitals)| vitals.fitness != Fitness::Down).map(disk).collect(),
                 state: &self.state,
+                statuses: self.statuses.clone(),
                 vitals: self.vitals.clone(),
                 has_mixed_builds: self.has_mixed_builds,
                 now_ms: 5,

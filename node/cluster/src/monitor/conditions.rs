@@ -111,7 +111,7 @@ impl Member {
     /// Reports that every log syncs its own file because the journal has failed.
     fn journal_failed(&self) -> Option<Condition> {
         let has_failed = self.replicas.environment().engine.stats().writers.journals_out_of_use > 0;
-        let message = "its journal is disabled after a failed write or sync, so each log syncs separately and writes are slower; check the disk and restart the node";
+        let message = "its journal is disabled after a failed write or sync, so each log syncs separately and writes are slower; check the disk, free up space if it is full, and then restart the node";
         has_failed.then(|| Condition { unhealthy: false, ..self.unhealthy("journal", message.to_owned()) })
     }
 

@@ -148,12 +148,8 @@ async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, awaits_paused: bo
         let disks = planning.disks();
         for load in &mut nodes {
             load.takes_more &= !paused.contains(&load.node);
-            // A node that is about to report that it is full must not end a rebalance without its share.
-            load.capacity = disks.get(&load.node).filter(|disk| disk.stored < disk.capacity).map(|disk| disk.capacity);
-            if even && awaited.contains(&load.node) {
-                load.live = true;
-                load.capacity = Some(0);
-            }
+            let is_full = even && awaited.contains(&load.node);
+            load.capacity = if is_full { Some(0) } else { disks.get(&load.node).map(|disk| disk.capacity) };
         }
         // The rebuild of a damaged node has its own rules.
         nodes.iter_mut().for_each(|load| load.takes_replicas |= state.healing().rebuilds.contains_key(&load.node));
@@ -186,8 +182,7 @@ impl Member {
     /// Returns the partitions whose only replica is damaged. They get no other replica until the records up to the
     /// damage are trimmed.
     fn damaged_alone(&self, state: &MetadataState) -> BTreeSet<PartitionId> {
-        let statuses = self.peer_statuses.up().into_iter().chain([Arc::new(self.status())]);
-        let damaged = statuses.flat_map(|status| {
+        let damaged = self.statuses().into_iter().flat_map(|status| {
             let damaged = status.replicas.iter().filter(|replica| replica.failure.is_some());
             damaged.map(|replica| (replica.partition, replica.replica)).collect::<Vec<_>>()
         });
