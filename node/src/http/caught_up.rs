@@ -38,7 +38,8 @@ pub(super) fn missing(member: &Member) -> Option<String> {
         return None;
     }
     if !member.replicas.all_started() || !member.is_current.load(Acquire) {
-        return Some("the node has not synchronized with its cluster since it started".to_owned());
+        return unreached(member)
+            .or_else(|| Some("the node has not synchronized with its cluster since it started".to_owned()));
     }
     if let Some(why) =
         predecessor_remains(&member.metadata.state(), member.identity.node).or_else(|| replaced_remains(member))
@@ -47,10 +48,8 @@ pub(super) fn missing(member: &Member) -> Option<String> {
     }
     let others = member.peer_statuses.up();
     // Nothing lags in a quiet cluster, even if no leader can send entries to this node.
-    if let Some(other) = member.unreached_by() {
-        return Some(format!(
-            "node {other} has not connected to this node yet; if this lasts, check that it can resolve and reach the advertised peer address"
-        ));
+    if let Some(why) = unreached(member) {
+        return Some(why);
     }
     let stays = member.metadata.state().node(member.identity.node).is_some_and(|row| row.leaving.is_none());
     if stays
@@ -68,6 +67,14 @@ pub(super) fn missing(member: &Member) -> Option<String> {
         }
         count => Some(format!("{count} of {} replicas have not caught up with a leader yet", own.len())),
     }
+}
+
+/// Describes a working node that cannot send entries to this one, if there is any.
+fn unreached(member: &Member) -> Option<String> {
+    let other = member.unreached_by()?;
+    Some(format!(
+        "node {other} has not connected to this node yet; if this lasts, check that it can resolve and reach the advertised peer address"
+    ))
 }
 
 /// Returns the remaining step for removing a previous node with the same address as `node`, if there is one.
