@@ -3,6 +3,7 @@
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 
 use openraft::{Config, SnapshotPolicy};
@@ -108,9 +109,25 @@ impl Environment {
         group.kind() == GroupKind::Metadata || self.elections == Elections::Timers
     }
 
+    /// The time that a linearizable read waits for a majority.
+    pub(crate) fn read_timeout(&self) -> Duration {
+        self.raft.election_timeout_max
+    }
+
+    /// The time that a leader waits for the response to a heartbeat. It sends no other heartbeat to that follower meanwhile.
+    pub(crate) fn heartbeat_timeout(&self, group: GroupId) -> Duration {
+        if self.has_timers(group) {
+            // With more intervals, one lost heartbeat could outlast the follower's election timeout.
+            2 * self.raft.heartbeat_interval
+        } else {
+            // A read sends only one heartbeat, so it would fail without this response.
+            self.read_timeout()
+        }
+    }
+
     pub(crate) fn raft_config(&self, group: GroupId, may_stand: bool) -> Result<Arc<Config>, String> {
         let timers = self.has_timers(group);
-        let ms = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+        let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let config = Config {
             cluster_name: group.to_string(),
             // `heartbeats` or the node sends them.

@@ -31,9 +31,6 @@ use pipeline::{LaneSelector, Pipeline, Rpc, unreachable};
 
 /// A vote waits for its voter's `fsync`, which a loaded disk may hold up far longer than a heartbeat takes.
 const VOTE_TIMEOUT: Duration = pipeline::ANSWER_TIMEOUT;
-/// Timeout for the response to a heartbeat, in heartbeat intervals. A longer round trip fails every linearizable read. With more
-/// intervals, one lost heartbeat could outlast the election timeout.
-const HEARTBEAT_TIMEOUT_INTERVALS: u32 = 2;
 /// A snapshot waits until its receiver has it on stable storage.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A leadership transfer is accepted immediately or not at all.
@@ -57,6 +54,7 @@ pub(crate) struct NetworkFactory {
     pub(crate) catch_up: CatchUp,
     pub(crate) background: Arc<BackgroundBudget>,
     pub(crate) is_voter: IsVoter,
+    pub(crate) heartbeat_timeout: Duration,
 }
 
 impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
@@ -64,18 +62,27 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
 
     async fn new_client(&mut self, target: ReplicaId, node: &NodeId) -> Network {
         let route = Route { kind: self.kind, from: self.replica, to: target, node: *node };
-        let Self { transport, is_old, catch_up, background, is_voter, .. } = self.clone();
-        Network(LaneSelector { transport, route, is_old, catch_up, background, is_voter, acknowledged: Arc::default() })
+        let Self { transport, is_old, catch_up, background, is_voter, heartbeat_timeout, .. } = self.clone();
+        let lanes =
+            LaneSelector { transport, route, is_old, catch_up, background, is_voter, acknowledged: Arc::default() };
+        Network { lanes, heartbeat_timeout }
     }
 }
 
 /// The connection from one replica to another.
-pub(crate) struct Network(LaneSelector);
+pub(crate) struct Network {
+    lanes: LaneSelector,
+    heartbeat_timeout: Duration,
+}
 
 impl Network {
     async fn ask(&self, call: Call) -> Result<VoteResponse<TypeConfig>, Rpc> {
-        let answer =
-            self.0.transport.call(self.0.route, codec::encode_call(&call), VOTE_TIMEOUT).await.map_err(unreachable)?;
+        let answer = self
+            .lanes
+            .transport
+            .call(self.lanes.route, codec::encode_call(&call), VOTE_TIMEOUT)
+            .await
+            .map_err(unreachable)?;
         codec::decode_vote_response(answer).map_err(unreachable)
     }
 }
@@ -87,14 +94,14 @@ impl RaftNetworkV2<TypeConfig> for Network {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<AppendResult<TypeConfig>, Rpc> {
         let exchange = async {
-            let reply = Pipeline::open(self.0.clone(), Lane::Heartbeat, stream::iter([request])).await?.next().await;
+            let reply =
+                Pipeline::open(self.lanes.clone(), Lane::Heartbeat, stream::iter([request])).await?.next().await;
             reply.unwrap_or_else(|| Err(unreachable(io::Error::other("the session closed without a response"))))
         };
-        let timeout = option.hard_ttl() * HEARTBEAT_TIMEOUT_INTERVALS;
-        tokio::time::timeout(timeout, exchange).await.map_err(unreachable)?
+        tokio::time::timeout(self.heartbeat_timeout, exchange).await.map_err(unreachable)?
     }
 
     fn stream_append<'s, S>(&'s mut self, input: S, option: RPCOption) -> BoxFuture<'s, Result<Replies<'s>, Rpc>>
@@ -107,7 +114,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         }
         Box::pin(async move {
             // Boxed, because it is moved twice for each response.
-            let pipeline = Box::new(Pipeline::open(self.0.clone(), Lane::Append, input).await?);
+            let pipeline = Box::new(Pipeline::open(self.lanes.clone(), Lane::Append, input).await?);
             let replies = stream::unfold(Some(pipeline), |pipeline| async move {
                 let mut pipeline = pipeline?;
                 let reply = pipeline.next().await?;
@@ -144,7 +151,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
             StreamingError::Unreachable(Unreachable::new(&io::Error::other(error.to_string())))
         };
         tokio::select! {
-            answer = self.0.transport.call(self.0.route, call, SNAPSHOT_TIMEOUT) => {
+            answer = self.lanes.transport.call(self.lanes.route, call, SNAPSHOT_TIMEOUT) => {
                 let answer = answer.map_err(|error| failed(&error))?;
                 codec::decode_snapshot_response(answer).map_err(|error| failed(&error))
             }
@@ -158,7 +165,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         _: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, Rpc> {
         let call = codec::encode_call(&Call::Transfer(request));
-        let answer = self.0.transport.call(self.0.route, call, TRANSFER_TIMEOUT).await.map_err(unreachable)?;
+        let answer = self.lanes.transport.call(self.lanes.route, call, TRANSFER_TIMEOUT).await.map_err(unreachable)?;
         match codec::decode_transfer_response(answer).map_err(unreachable)? {
             Ok(()) => Ok(Ok(())),
             Err(reason) => {

@@ -137,6 +137,7 @@ impl RaftReplica {
             catch_up: environment.catch_up.clone(),
             background: environment.engine.background().clone(),
             is_voter: Arc::new(move |id| members.last_membership().membership().voter_ids().any(|voter| voter == id)),
+            heartbeat_timeout: environment.heartbeat_timeout(record.group),
         };
         let marked = Mutex::new(store.committed());
         let raft = Raft::new(replica, config, network, store.clone(), machine).await.map_err(|error| {
@@ -156,7 +157,7 @@ impl RaftReplica {
         let marks = CommittedMarks(environment.store.clone());
         let space = environment.space.clone();
         let damaged = AtomicBool::new(false);
-        let read_timeout = environment.raft.election_timeout_max;
+        let read_timeout = environment.read_timeout();
         let muted = AtomicBool::new(false);
         let notes = environment.changes.of(replica);
         tokio::spawn(note_changes(raft.server_metrics(), notes.clone()));

@@ -20,6 +20,8 @@ use crate::{
     types::{Entry, log_id},
 };
 
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// A peer. The test holds its end of each session; the second field lists the lanes of the sessions.
 #[derive(Debug, Default)]
 struct Peer(Mutex<VecDeque<Ends>>, Arc<Mutex<Vec<Lane>>>);
@@ -59,15 +61,18 @@ fn network(room: usize) -> (Network, mpsc::Receiver<Vec<Bytes>>, runtime::mpsc::
     let route = Route { kind: GroupKind::Partition, from: ReplicaId(1), to: ReplicaId(2), node: NodeId(2) };
     let transport = Arc::new(Peer(Mutex::new([(requests, answers)].into()), Arc::default()));
     (
-        Network(LaneSelector {
-            transport,
-            route,
-            is_old: Arc::new(|_| false),
-            catch_up: CatchUp::new(0),
-            background: Arc::default(),
-            is_voter: Arc::new(|_| true),
-            acknowledged: Arc::default(),
-        }),
+        Network {
+            lanes: LaneSelector {
+                transport,
+                route,
+                is_old: Arc::new(|_| false),
+                catch_up: CatchUp::new(0),
+                background: Arc::default(),
+                is_voter: Arc::new(|_| true),
+                acknowledged: Arc::default(),
+            },
+            heartbeat_timeout: HEARTBEAT_TIMEOUT,
+        },
         arriving,
         answer,
     )
@@ -119,8 +124,8 @@ async fn answers_are_taken_while_the_peer_takes_no_requests() {
 #[tokio::test]
 async fn an_unanswered_heartbeat_ends_at_its_deadline() {
     let (mut network, mut arriving, _answer) = network(8);
-    let option = RPCOption::new(Duration::from_millis(10));
-    let mut replies = network.stream_append(stream::iter([committed(1)]), option).await.unwrap();
+    network.heartbeat_timeout = Duration::from_millis(20);
+    let mut replies = network.stream_append(stream::iter([committed(1)]), option()).await.unwrap();
     let error = replies.next().await.unwrap().unwrap_err().to_string();
     assert!(error.contains("deadline has elapsed"), "{error}");
     assert!(arriving.recv().await.is_some() && arriving.recv().await.is_none(), "the peer sees the end");
@@ -213,15 +218,18 @@ async fn old_entries_take_their_own_lane_once_all_before_is_answered() {
     let transport = Arc::new(Peer(Mutex::new(ends.into()), lanes.clone()));
     let route = Route { kind: GroupKind::Partition, from: ReplicaId(1), to: ReplicaId(2), node: NodeId(2) };
     // The entries from 3 to 9 are old.
-    let mut network = Network(LaneSelector {
-        transport,
-        route,
-        is_old: Arc::new(|index| (3..10).contains(&index)),
-        catch_up: CatchUp::new(0),
-        background: Arc::default(),
-        is_voter: Arc::new(|_| true),
-        acknowledged: Arc::default(),
-    });
+    let mut network = Network {
+        lanes: LaneSelector {
+            transport,
+            route,
+            is_old: Arc::new(|index| (3..10).contains(&index)),
+            catch_up: CatchUp::new(0),
+            background: Arc::default(),
+            is_voter: Arc::new(|_| true),
+            acknowledged: Arc::default(),
+        },
+        heartbeat_timeout: HEARTBEAT_TIMEOUT,
+    };
     let input = stream::iter((1..=40).map(request)).chain(stream::pending());
     let mut replies = network.stream_append(input, option()).await.unwrap();
     assert!(replies.next().now_or_never().is_none());
@@ -251,7 +259,7 @@ async fn old_entries_take_their_own_lane_once_all_before_is_answered() {
 
 #[tokio::test]
 async fn old_entries_wait_for_the_rate_limit_but_a_probe_does_not() {
-    let (Network(way), arriving, _answer) = network(8);
+    let (Network { lanes: way, .. }, arriving, _answer) = network(8);
     let way = LaneSelector { is_old: Arc::new(|_| true), catch_up: CatchUp::new(1), ..way };
     let mut pipeline = Pipeline::open(way, Lane::Bulk, stream::iter((1..=3).map(request))).await.unwrap();
     assert!(pipeline.next().now_or_never().is_none());
@@ -261,7 +269,7 @@ async fn old_entries_wait_for_the_rate_limit_but_a_probe_does_not() {
 #[tokio::test]
 async fn only_learners_wait_for_the_background_budget() {
     for (is_voter, sent) in [(true, 3), (false, 1)] {
-        let (Network(way), arriving, _answer) = network(8);
+        let (Network { lanes: way, .. }, arriving, _answer) = network(8);
         let way = LaneSelector { is_old: Arc::new(|_| true), is_voter: Arc::new(move |_| is_voter), ..way };
         let later = std::time::Instant::now() + Duration::from_secs(60);
         way.background.spend(quorate_log_engine::BackgroundWork::CatchUp, 1 << 40, later).unwrap();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_cluster_config::NodeId;
 use quorate_raft::{AppendError, Appended, Elections, ProposeError, ReplicaOpenError, Role, Watcher};
 
-use crate::support::cluster::{PARTITION, Setup, TestCluster, eventually, replica_of};
+use crate::support::cluster::{HEARTBEAT_INTERVAL, PARTITION, Setup, TestCluster, eventually, replica_of};
 
 async fn start() -> TestCluster {
     TestCluster::start_with(Setup { elections: Elections::Node, segment_bytes: 1_500, ..Setup::default() }).await
@@ -182,4 +182,18 @@ async fn an_append_gives_the_election_task_no_work() {
     append(&cluster, nodes[0], 1).await.unwrap();
     cluster.settle().await;
     assert!(cluster.setup.changes.take(Watcher::Elections).is_disjoint(&replicas));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_read_accepts_a_response_that_takes_several_heartbeat_intervals() {
+    let (mut cluster, [leader, follower, crashed]) = led().await;
+    cluster.crash(crashed);
+    cluster.net.hold(follower, leader);
+    let replica = cluster.partition(leader);
+    let release = async {
+        tokio::time::sleep(3 * HEARTBEAT_INTERVAL).await;
+        cluster.net.heal();
+    };
+    let (end, ()) = tokio::join!(replica.linearizable_end_offset(), release);
+    assert_eq!(end.unwrap(), 1);
 }

@@ -29,6 +29,8 @@ const CLUSTER: ClusterId = ClusterId(0x0102_0304);
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 pub(crate) const PARTITION: GroupId = GroupId::Partition(PartitionId { topic: TopicId(1), index: 0 });
 
+pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(60);
+
 /// Producer ids from here on stand for idempotency keys.
 pub(crate) const KEYS: i64 = 1 << 62;
 
@@ -283,7 +285,7 @@ impl TestCluster {
             transport: Arc::new(Port { net: self.net.clone(), node: id }),
             clock: self.setup.clock.clone(),
             raft: RaftConfig {
-                heartbeat_interval: Duration::from_millis(60),
+                heartbeat_interval: HEARTBEAT_INTERVAL,
                 election_timeout_min: Duration::from_millis(300) * timeout_factor,
                 election_timeout_max: Duration::from_millis(600) * timeout_factor,
                 ..RaftConfig::default()
