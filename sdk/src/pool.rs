@@ -104,7 +104,10 @@ impl Pool {
         deadline: Instant,
     ) -> Result<Connection, CallFailure> {
         let slot = Arc::clone(slots.lock().entry(address.clone()).or_default());
-        let mut slot = slot.lock().await;
+        let Ok(mut slot) = tokio::time::timeout_at(deadline.into(), slot.lock()).await else {
+            let target = self.connector.describe(address);
+            return Err(CallFailure::Unreachable(format!("cannot connect to {target}: timed out")));
+        };
         slot.connections.retain(|open| open.connection.is_usable());
         if let Some(connection) = slot.find(node) {
             return Ok(connection);
@@ -186,6 +189,17 @@ mod tests {
 
     use super::*;
     use crate::test_node;
+
+    #[tokio::test]
+    async fn a_request_waits_for_the_attempt_of_another_only_until_its_own_deadline() {
+        let pool = Pool::new(Connector::default());
+        let address: Address = "127.0.0.1:1".parse().unwrap();
+        let slot = Arc::clone(pool.slots.lock().entry(address.clone()).or_default());
+        let _attempt = slot.lock().await;
+        let get = pool.get(&address, None, Instant::now() + Duration::from_millis(10));
+        let failure = tokio::time::timeout(Duration::from_secs(30), get).await.unwrap().unwrap_err();
+        assert!(failure.reason().contains("timed out") && !failure.may_have_effects(), "{failure:?}");
+    }
 
     #[tokio::test]
     async fn no_connection_leads_to_another_node_or_cluster_in_any_version() {
