@@ -17,7 +17,7 @@ pub use access::{GroupAccess, Identity, Rights, TopicAccess};
 pub use command::{Join, MetadataCommand, MetadataRefusal, MetadataReply, RecordedCommand};
 pub use moves::{MoveRow, MoveStep};
 pub use placement::{
-    Change, Goal, NodeLoad, Placed, USAGE_MAX_PERCENT, choose_voters, place, plan, plan_at_most, plan_disk_balance,
+    Change, Goal, NodeLoad, Placed, USAGE_MAX_PERCENT, choose_voters, plan, plan_at_most, plan_disk_balance,
     plan_rebuild, prefer_leaders,
 };
 pub use state::{

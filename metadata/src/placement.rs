@@ -66,13 +66,27 @@ pub struct Placed {
     pub pinned: Option<Vec<NodeId>>,
 }
 
+/// The rule for a partition with more replicas than there are racks. All nodes must apply the same one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Spread {
+    /// Each rack gets one replica, and the load decides on the others. The rule below metadata level 13.
+    OnePerRack,
+    /// Each replica goes to a rack with the fewest.
+    Even,
+}
+
 /// Places `partitions` × `replication_factor` replicas of a new topic. Every inner list contains distinct nodes, the
 /// preferred leader first. Replicas go to the nodes with the fewest replicas, leaders to those with the fewest leaders.
 /// Unresponsive nodes come last, and are not chosen as preferred leader if another replica's node is live.
 ///
 /// Returns `None` if fewer than `replication_factor` nodes accept replicas.
 #[must_use]
-pub fn place(partitions: u32, replication_factor: u32, nodes: &[NodeLoad]) -> Option<Vec<Vec<NodeId>>> {
+pub(crate) fn place(
+    partitions: u32,
+    replication_factor: u32,
+    nodes: &[NodeLoad],
+    spread: Spread,
+) -> Option<Vec<Vec<NodeId>>> {
     let replicas = replication_factor as usize;
     let mut nodes: Vec<NodeLoad> = nodes.iter().filter(|load| load.takes_replicas).cloned().collect();
     if replicas == 0 || replicas > nodes.len() {
@@ -85,7 +99,8 @@ pub fn place(partitions: u32, replication_factor: u32, nodes: &[NodeLoad]) -> Op
             // free to lead later.
             let first = chosen.is_empty();
             let key = |load: &NodeLoad| {
-                let taken = chosen.iter().any(|at| nodes[*at].domain() == load.domain());
+                let in_domain = chosen.iter().filter(|at| nodes[**at].domain() == load.domain()).count();
+                let taken = if spread == Spread::Even { in_domain } else { in_domain.min(1) };
                 let leaders = if first { i64::from(load.leaders) } else { -i64::from(load.leaders) };
                 (!load.live, taken, load.replicas, leaders, load.node)
             };

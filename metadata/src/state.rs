@@ -208,7 +208,7 @@ pub struct MetadataState {
     topics: Map<TopicId, TopicRow>,
     names: Map<TopicName, TopicId>,
     /// Omits topics without options.
-    options: Map<TopicId, TopicOptions>,
+    options: Map<TopicId, Arc<TopicOptions>>,
     /// Derived from the topics and reassignments, like the name index.
     carried: ReplicaCounts,
     tombstones: Map<ReplicaId, Tombstone>,
@@ -250,12 +250,6 @@ impl MetadataState {
     #[must_use]
     pub fn topic_named(&self, name: &TopicName) -> Option<&TopicRow> {
         self.names.get(name).and_then(|id| self.topics.get(id))
-    }
-
-    /// The options that are set on a topic; none if the topic does not exist.
-    #[must_use]
-    pub fn topic_options(&self, id: TopicId) -> &TopicOptions {
-        self.options.get(&id).unwrap_or(TopicOptions::EMPTY)
     }
 
     /// Returns true if a topic with this id existed and was deleted.
@@ -392,8 +386,9 @@ impl MetadataState {
         let rows = rows.chain(audit.rows()).chain(self.archive_rows());
         let rows = rows.chain((*self.healing != HealingRow::default()).then(|| Row::Healing(self.healing.clone())));
         let options = self.options.iter();
-        let rows =
-            rows.chain(options.map(|(topic, options)| Row::TopicOptions { topic: *topic, options: options.clone() }));
+        let rows = rows.chain(
+            options.map(|(topic, options)| Row::TopicOptions { topic: *topic, options: TopicOptions::clone(options) }),
+        );
         let rows = rows.chain(self.cluster_uuids_from.map(Row::ClusterUuidsFrom));
         rows.chain(moves.values().copied().map(Row::Move)).collect()
     }
@@ -468,7 +463,7 @@ impl MetadataState {
                 Row::ClientKey(row) => self.users.load_key(row),
                 Row::RevokedKey { key, revoked_at } => self.users.load_revoked_key(key, revoked_at),
                 Row::TopicOptions { topic, options } if options.is_empty() => _ = self.options.remove_mut(&topic),
-                Row::TopicOptions { topic, options } => self.options.insert_mut(topic, options),
+                Row::TopicOptions { topic, options } => self.options.insert_mut(topic, Arc::new(options)),
             }
         }
     }

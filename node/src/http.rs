@@ -48,6 +48,7 @@ use tokio::{io::AsyncReadExt, time::timeout};
 
 use self::{probes::FIRST_BYTES, revocable::RevocableStream, write_timeout::WriteTimeout};
 
+pub(crate) use probes::watch_catch_up;
 pub(crate) use web::{Web, WebGuard};
 
 /// The maximum number of connections that have not been routed yet. After a node restart, all subscribers reconnect

@@ -198,6 +198,7 @@ impl Node {
             cluster.become_member(identity, environment, journal, transport, metadata, broker.connections.slots());
         start_all(tasks, &cluster, &member, data_dir.pins());
         broker.start(tasks, &member);
+        tasks.spawn(http::watch_catch_up(broker.clone()));
         service_manager::status(format_args!("node {} of cluster {}", member.identity.node, member.identity.cluster));
         Ok(Self { broker, tasks: std::mem::take(tasks), web, stamps, engine, _data_dir: data_dir })
     }

@@ -40,6 +40,7 @@ pub(crate) async fn ask_if_corrupt(
     if healing.rebuild_after.is_none() || !rejoiner.is_possible(data_dir) {
         return Err(error);
     }
+    rejoiner.verify_owner(config, &*seams.vfs)?;
     // The advice after the semicolon is for a repair by hand.
     tracing::error!(
         damage = damage.split("; ").next(),
@@ -65,6 +66,9 @@ pub(crate) fn open_store(
     data_dir: &DataDir,
 ) -> Result<Arc<dyn KvStore>, NodeError> {
     let mut rejoiner = Rejoiner::load(data_dir).map_err(failed(config))?;
+    if let Some(rejoiner) = rejoiner.as_ref().filter(|rejoiner| rejoiner.is_admitted()) {
+        rejoiner.verify_owner(config, &*seams.vfs)?;
+    }
     let is_cleared = rejoiner
         .as_mut()
         .map_or(Ok(false), |rejoiner| rejoiner.clear(data_dir, &*seams.vfs))

@@ -44,6 +44,8 @@ pub struct NodeFaults {
     pub no_space: bool,
     /// Writes to the key-value store of a simulated node fail.
     pub store_fails: bool,
+    /// Writes and scans of the key-value store of a simulated node report corruption.
+    pub store_is_corrupt: bool,
     /// Flushes of the key-value store of a simulated node hang.
     pub store_hangs: bool,
     /// The time by which the clock is ahead, in milliseconds; negative if it is behind.
@@ -63,6 +65,7 @@ impl NodeFaults {
             nearly_full: self.nearly_full || other.nearly_full,
             no_space: self.no_space || other.no_space,
             store_fails: self.store_fails || other.store_fails,
+            store_is_corrupt: self.store_is_corrupt || other.store_is_corrupt,
             store_hangs: self.store_hangs || other.store_hangs,
             clock_offset_ms: self.clock_offset_ms.saturating_add(other.clock_offset_ms),
         }
@@ -98,6 +101,7 @@ impl fmt::Display for NodeFaults {
             self.nearly_full.then(|| "the disk is nearly full".to_owned()),
             self.no_space.then(|| "writes find no space".to_owned()),
             self.store_fails.then(|| "the store fails".to_owned()),
+            self.store_is_corrupt.then(|| "the store is corrupt".to_owned()),
             self.store_hangs.then(|| "the store hangs".to_owned()),
             (clock_offset_ms != 0).then(|| format!("the clock is {} s ahead", clock_offset_ms / 1_000)),
         ];

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use quorate::{TopicConfig, TopicName};
-use quorate_chaos_tests::harness::{Cluster, NodeKind, connect, until};
+use quorate_chaos_tests::harness::{Cluster, NodeKind, connect};
 
 use crate::{
-    WITHIN,
-    healing::{probe, wait_for_condition},
+    healing::wait_for_condition,
+    rolling_restart::{wait_until_caught_up, wait_until_not_caught_up},
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -44,18 +44,13 @@ async fn a_node_that_its_peers_cannot_reach_has_not_caught_up() {
     let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
     let node = &mut cluster.nodes[2];
     node.peer_advertise = node.peer_advertise.clone().or(Some(node.peer_address()));
-    let ports = [
-        (quorate_chaos_tests::harness::free_ports(1)[0], "has not connected to this node"),
-        (node.peer_port, "200 OK"),
-    ];
-    for (port, expected) in ports {
-        node.stop().await;
-        node.peer_port = port;
-        node.start();
-        until(expected, WITHIN, async || match probe(node, "/readyz?caught-up").await {
-            Ok(response) if response.contains(expected) => Ok(()),
-            other => Err(format!("{other:?}")),
-        })
-        .await;
-    }
+    let advertised_port = node.peer_port;
+    node.stop().await;
+    node.peer_port = quorate_chaos_tests::harness::free_ports(1)[0];
+    node.start();
+    wait_until_not_caught_up(node, "has not connected to this node").await;
+    node.stop().await;
+    node.peer_port = advertised_port;
+    node.start();
+    wait_until_caught_up(node).await;
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::{Client, Compression, NodeId, ProducerRecord, Record, TopicConfig, TopicName};
+use quorate::{Client, Compression, NodeId, ProducerRecord, Record, TopicName};
 use quorate_chaos_tests::harness::{Cluster, Node, NodeKind, WayIn, Writers, consume_all, until};
 use quorate_cluster_config::limits::RESERVE_BYTES_DEFAULT;
 use quorate_faulty_vfs::{Fault, Filter, OperationKind};
@@ -70,15 +70,18 @@ async fn a_new_node_relieves_full_ones_even_without_healing() {
 /// On a copy-on-write file system, even the blocks that a file has need space to be written.
 #[tokio::test(flavor = "multi_thread")]
 async fn records_are_readable_although_no_write_finds_space() {
-    let cluster = Cluster::start(NodeKind::Simulated, 1).await;
+    let cluster = Cluster::start(NodeKind::Simulated, 3).await;
     let client = cluster.client().await;
-    let topic: TopicName = "orders".parse().unwrap();
-    client.create_topic(&topic, TopicConfig { replication_factor: 1, ..TopicConfig::default() }).await.unwrap();
+    let topic = cluster.create_topic(&client, "orders", 6).await;
     let producer = client.producer(&topic).build().await.unwrap();
     let record = Record::new("not marked as durable yet", 1_700_000_000_000);
     producer.send(ProducerRecord { partition: Some(0), record }).await.unwrap().await.unwrap();
-    leave_free(&cluster.nodes[0], 0);
-    cluster.nodes[0].disk().unwrap().inject(Filter::on(OperationKind::Write), Fault::Full);
+    for node in &cluster.nodes {
+        leave_free(node, 0);
+        node.disk().unwrap().inject(Filter::on(OperationKind::Write), Fault::Full);
+        // The first node reports its disk before the others.
+        tokio::time::sleep(Duration::from_millis(400)).await;
+    }
     if is_simulated() {
         // The background syncs of the journal are due within two minutes.
         tokio::time::sleep(Duration::from_secs(130)).await;

@@ -10,11 +10,7 @@ use quorate_chaos_tests::{
     node_faults::NodeFaults,
     proxy::{Link, Rule},
 };
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
-    time::sleep,
-};
+use tokio::time::sleep;
 
 use crate::{WITHIN, is_real_time, wait_for_state, wait_until_idle};
 
@@ -23,14 +19,6 @@ async fn start() -> (Cluster, Client, TopicName) {
     let client = cluster.client().await;
     let topic = cluster.create_topic(&client, "orders", 3).await;
     (cluster, client, topic)
-}
-
-pub(crate) async fn probe(node: &Node, path: &str) -> std::io::Result<String> {
-    let mut stream = TcpStream::connect(node.http_address().unwrap()).await?;
-    stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\n").as_bytes()).await?;
-    let mut response = String::new();
-    stream.read_to_string(&mut response).await?;
-    Ok(response)
 }
 
 pub(crate) async fn wait_for_condition(client: &Client, text: &str) {
@@ -56,10 +44,9 @@ async fn a_damaged_node_rejoins_once_a_day_and_never_abandons_a_sole_replica() {
     let journal = Writers::run(&cluster, &topic, 0, 1, 3).await;
     restart_with_damage(&mut cluster.nodes[2]);
     wait_for_condition(&client, "of single has no intact majority without it").await;
-    for (path, status) in [("/livez", "200"), ("/readyz", "503")] {
-        let response = probe(&cluster.nodes[2], path).await.unwrap();
-        assert_eq!(response.split(' ').nth(1), Some(status), "{response}");
-    }
+    cluster.nodes[2].probe("/livez").await.unwrap();
+    let error = cluster.nodes[2].probe("/readyz").await.unwrap_err();
+    assert!(error.starts_with("responds: "), "{error}");
     client.delete_topic(&single).await.unwrap();
     wait_for_state(&client, 4, NodeState::Up).await;
     wait_until_idle(&client).await;
@@ -160,7 +147,7 @@ async fn a_node_at_the_address_of_another_gets_no_sole_replica() {
     let mut cluster = Cluster::start_with(NodeKind::Simulated, 3, &[("QUORATE_HEALING__REBUILD_AFTER", "10s")]).await;
     let client = cluster.client().await;
     let config = TopicConfig { partitions: 6, replication_factor: 1, ..TopicConfig::default() };
-    create_topic(&client, &"single".parse().unwrap(), config).await.unwrap();
+    create_topic(&client, &"single".parse().unwrap(), config.clone()).await.unwrap();
     cluster.create_topic(&client, "orders", 1).await;
     cluster.nodes[2].kill_9();
     cluster.nodes[2].wipe().unwrap();
@@ -169,6 +156,9 @@ async fn a_node_at_the_address_of_another_gets_no_sole_replica() {
     assert_eq!(client.tasks().await.unwrap().awaited, [NodeId(3)]);
     let nodes = client.cluster_info().await.unwrap().nodes;
     assert_eq!(Vec::from_iter(nodes.iter().map(|node| node.replica_count)), [3, 3, 2, 1]);
+    create_topic(&client, &"later".parse().unwrap(), config).await.unwrap();
+    let nodes = client.cluster_info().await.unwrap().nodes;
+    assert_eq!(Vec::from_iter(nodes.iter().map(|node| node.replica_count)), [6, 6, 2, 1]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -182,4 +172,39 @@ async fn a_waiting_node_reads_its_data_again() {
     node.alter_file(&node.data_dir.join("journal/current"), |bytes| bytes[10] ^= 1).unwrap();
     quorate_chaos_tests::harness::all_up(&cluster.nodes, 2 * WITHIN).await.unwrap();
     wait_for_state(&client, 3, NodeState::Up).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_with_a_corrupt_store_exits_only_for_a_rejoin_that_will_be_granted() {
+    let (mut cluster, client, topic) = start().await;
+    client.healing(quorate::HealingRequest::Pause(Duration::from_secs(20))).await.unwrap();
+    cluster.wait_until_replicas_agree(&client, &topic).await;
+    cluster.nodes[2].set_faults(NodeFaults { store_is_corrupt: true, ..NodeFaults::default() }).unwrap();
+    let others = connect(&cluster.nodes[0].client_address(), WITHIN).await;
+    // The node must apply this, and so write to its store.
+    cluster.create_topic(&others, "later", 1).await;
+    wait_for_condition(&others, "then restart this node if it is still running").await;
+    assert!(cluster.nodes[2].unexpected_exit().is_none());
+    assert_eq!(cluster.nodes[2].exited(WITHIN).await.code(), Some(1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_node_does_not_rejoin_with_the_directory_of_another() {
+    if is_real_time() {
+        return;
+    }
+    let (mut cluster, client, _) = start().await;
+    let node = &mut cluster.nodes[2];
+    node.stop().await;
+    let files = node.files();
+    let logs = node.data_dir.join("replicas");
+    let stamp = files.list(&logs).unwrap().into_iter().find(|name| name.ends_with(".stamp")).unwrap();
+    let disk = node.disk().unwrap().vfs();
+    disk.rename(&logs.join(&stamp), &logs.join(stamp.replacen("-3-", "-2-", 1))).unwrap();
+    disk.sync_directory(&logs).unwrap();
+    node.set_faults(NodeFaults { store_is_corrupt: true, ..NodeFaults::default() }).unwrap();
+    node.start();
+    assert!(!node.exited(WITHIN).await.success());
+    assert!(node.log().contains("and node 2, but this is node 3"), "{}", node.log_tail());
+    assert_eq!(client.cluster_info().await.unwrap().nodes.len(), 3);
 }

@@ -325,5 +325,10 @@ async fn a_misplaced_key_is_reported_by_its_own_partition_until_it_is_trimmed() 
         events.client.trim(&events.topic, away, 1).await.unwrap();
         assert!(events.key("a").get().await.unwrap().is_none());
         events.alter("index.keys", false).await.unwrap();
+        let has_no_index = async || match events.append("a").if_last(99).await {
+            Err(error) if error.to_string().contains("has no key index") => Ok(()),
+            other => Err(format!("{other:?}")),
+        };
+        until("the key's leader has applied the change", WITHIN, has_no_index).await;
     }
 }

@@ -1,6 +1,6 @@
-//! A rolling restart of all nodes under load causes no client errors.
+//! A rolling restart of all nodes under load causes no client errors, and the readiness probe says when it may continue.
 
-use quorate_chaos_tests::harness::{Reader, assert_exactly_once, wait_until_healthy};
+use quorate_chaos_tests::harness::{Cluster, Node, NodeKind, Reader, assert_exactly_once, until, wait_until_healthy};
 
 const PARTITIONS: u32 = 6;
 
@@ -21,4 +21,40 @@ async fn producers_and_consumers_see_no_error_while_all_nodes_are_restarted() {
     reader.finish("the whole time", &journal).await;
     // The check fails at the first record that was not acknowledged.
     assert_exactly_once("afterwards", &cluster, &topic, &journal).await;
+}
+
+pub(crate) async fn wait_until_caught_up(node: &Node) {
+    until("the node has caught up", crate::WITHIN, async || node.probe("/readyz?caught-up").await).await;
+}
+
+pub(crate) async fn wait_until_not_caught_up(node: &Node, reason: &str) {
+    let fails = async || match node.probe("/readyz?caught-up").await {
+        Err(error) if error.contains(reason) => Ok(()),
+        other => Err(format!("{other:?}")),
+    };
+    until(reason, crate::WITHIN, fails).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rollout_does_not_continue_while_another_node_is_down() {
+    let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
+    cluster.create_topic(&cluster.client().await, "orders", 3).await;
+    wait_until_caught_up(&cluster.nodes[1]).await;
+    cluster.nodes[0].kill_9();
+    cluster.nodes[2].stop().await;
+    cluster.nodes[2].start();
+    wait_until_not_caught_up(&cluster.nodes[2], "node 1 is down").await;
+    cluster.nodes[1].probe("/readyz?caught-up").await.unwrap();
+
+    cluster.nodes[1].stop().await;
+    cluster.nodes[1].start();
+    let is_any_ready = async || match cluster.nodes[1].probe("/readyz?caught-up").await {
+        Ok(()) => Ok(()),
+        Err(_) => cluster.nodes[2].probe("/readyz?caught-up").await,
+    };
+    until("a node is ready for clients", crate::WITHIN, is_any_ready).await;
+    cluster.nodes[0].start();
+    for node in &cluster.nodes {
+        wait_until_caught_up(node).await;
+    }
 }

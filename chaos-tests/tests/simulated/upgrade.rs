@@ -7,7 +7,7 @@ use crate::WITHIN;
 
 const PARTITIONS: u32 = 6;
 /// The highest metadata level that this build understands.
-const LEVEL: u32 = 12;
+const LEVEL: u32 = 13;
 /// Makes a node claim to understand one more metadata level and one more peer protocol version than this build does.
 const LATER: (&str, &str) = ("CHAOS_NODE_LATER", "1");
 

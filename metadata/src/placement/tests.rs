@@ -84,7 +84,7 @@ fn fewest_moves(counts: &BTreeMap<NodeId, usize>) -> usize {
 
 #[test]
 fn three_partitions_on_three_nodes_have_three_leaders() {
-    let placed = place(3, 3, &idle(3)).unwrap();
+    let placed = place(3, 3, &idle(3), Spread::Even).unwrap();
     let leaders: Vec<u64> = placed.iter().map(|replicas| replicas[0].0).collect();
     assert_eq!(leaders, [1, 2, 3]);
 }
@@ -93,7 +93,7 @@ fn three_partitions_on_three_nodes_have_three_leaders() {
 fn a_dead_node_gets_replicas_but_is_not_preferred() {
     let mut nodes = idle(3);
     nodes[0].live = false;
-    let placed = place(4, 3, &nodes).unwrap();
+    let placed = place(4, 3, &nodes, Spread::Even).unwrap();
     assert!(placed.iter().all(|replicas| replicas.len() == 3 && replicas[0] != NodeId(1)));
 }
 
@@ -102,20 +102,20 @@ fn a_node_that_is_drained_gets_replicas_and_one_that_leaves_gets_none() {
     let mut nodes = idle(4);
     nodes[0].takes_leaders = false;
     nodes[1].takes_replicas = false;
-    let placed = place(4, 3, &nodes).unwrap();
+    let placed = place(4, 3, &nodes, Spread::Even).unwrap();
     assert!(placed.iter().all(|replicas| replicas[0] != NodeId(1) && !replicas.contains(&NodeId(2))));
-    assert_eq!(place(1, 4, &nodes), None);
+    assert_eq!(place(1, 4, &nodes, Spread::Even), None);
 }
 
 #[test]
 fn too_few_nodes_give_nothing() {
-    assert_eq!((place(1, 4, &idle(3)), place(1, 0, &idle(3))), (None, None));
+    assert_eq!((place(1, 4, &idle(3), Spread::Even), place(1, 0, &idle(3), Spread::Even)), (None, None));
 }
 
 #[test]
 fn new_replicas_span_as_many_racks_as_there_are() {
     let nodes = in_racks(&["a", "a", "a", "b", "c"]);
-    for replicas in place(20, 3, &nodes).unwrap() {
+    for replicas in place(20, 3, &nodes, Spread::Even).unwrap() {
         let racks: BTreeSet<_> = replicas.iter().map(|id| &nodes[id.0 as usize - 1].rack).collect();
         assert_eq!(racks.len(), 3, "{replicas:?}");
     }
@@ -257,7 +257,7 @@ fn anyhow(nodes: u64) -> impl Strategy<Value = Vec<Placed>> {
 proptest! {
     #[test]
     fn live_and_idle_nodes_are_loaded_evenly(partitions in 1u32..60, factor in 1u32..5, nodes in 5u64..9) {
-        let placed = place(partitions, factor, &idle(nodes)).unwrap();
+        let placed = place(partitions, factor, &idle(nodes), Spread::Even).unwrap();
         let mut replicas = vec![0u32; nodes as usize + 1];
         let mut leaders = vec![0u32; nodes as usize + 1];
         for partition in &placed {

@@ -44,7 +44,9 @@ pub struct Levels {
 /// | 11 | the archive, and restores from it |
 /// | 12 | automatic rebuilds, and the rejoining of damaged nodes |
 /// | 12 | the newest point of the archive; timelines; a protected topic keeps its backup and its replicas |
-pub const LEVELS: Levels = Levels { min: 1, max: 12 };
+/// | 13 | new partitions with more replicas than racks are spread evenly; those with one or two avoid a node that may lack its volume |
+/// | 13 | a planned reassignment is ignored if it leads away from a pin |
+pub const LEVELS: Levels = Levels { min: 1, max: 13 };
 
 /// The level that introduces batches from Kafka clients.
 const KAFKA_BATCHES: u32 = 2;
@@ -65,6 +67,9 @@ const CLUSTER_UUIDS: u32 = 7;
 pub(super) const END_REBALANCE: u32 = 7;
 /// The level that introduces compacted topics.
 pub(super) const COMPACTION: u32 = 8;
+/// The level from which new partitions are spread evenly over the racks, and avoid a node that may lack its volume, and from which no
+/// reassignment starts that leads away from a pin.
+pub(super) const SAFER_PLACEMENT: u32 = 13;
 
 /// The level that introduces transactions.
 pub(super) const TRANSACTIONS: u32 = 9;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_cluster_config::{NodeId, PartitionId, ReplicaId, limits};
 
-use super::{Assignment, Counters, MetadataState, Row, Tombstone, TopicRow};
+use super::{Assignment, Counters, MetadataState, Row, Tombstone, TopicRow, levels::SAFER_PLACEMENT};
 use crate::{
     command::{MetadataRefusal, MetadataReply},
     moves::{MoveRow, MoveStep},
@@ -105,6 +105,10 @@ impl MetadataState {
     fn begin(&self, change: &Change, counters: &mut Counters) -> Option<MoveRow> {
         let replicas = self.replicas(change.partition)?;
         if self.moves.contains_key(&change.partition) || (change.add, change.drop) == (None, None) {
+            return None;
+        }
+        // The plan may be older than the pin, as when an administrator has just canceled the reassignment.
+        if self.level() >= SAFER_PLACEMENT && self.pin_of(change.partition).is_some_and(|pin| pin.contradicts(change)) {
             return None;
         }
         let drop = match change.drop {

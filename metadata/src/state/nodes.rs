@@ -64,6 +64,19 @@ impl MetadataState {
         self.nodes.get(&id)
     }
 
+    /// The other nodes with the peer address of this one: its predecessors and successors on one machine.
+    pub fn at_address_of(&self, id: NodeId) -> impl Iterator<Item = &NodeRow> {
+        let address = self.node(id).map(|row| &row.place.peer_address);
+        self.nodes().filter(move |other| other.id != id && Some(&other.place.peer_address) == address)
+    }
+
+    /// Returns true if a node has taken the address of an older one that is not being removed. It may be the same machine without its
+    /// volume, and mounting that would hide the replicas that it has received.
+    #[must_use]
+    pub fn may_lack_its_volume(&self, id: NodeId) -> bool {
+        self.at_address_of(id).any(|old| old.id < id && old.leaving.is_none())
+    }
+
     /// The number of nodes that are not leaving.
     #[must_use]
     pub fn staying(&self) -> usize {

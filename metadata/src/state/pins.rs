@@ -13,6 +13,7 @@ use super::{MetadataState, Row, TopicAlteration, TopicRow, moves::nodes_after};
 use crate::{
     command::{MetadataRefusal, MetadataReply},
     moves::{MoveRow, MoveStep},
+    placement::Change,
 };
 
 type Applied = Result<(MetadataReply, Vec<Row>), MetadataRefusal>;
@@ -37,6 +38,13 @@ pub struct PinRow {
 }
 
 impl PinRow {
+    /// Returns true if a change leads away from these nodes. Replacing a replica on its own node does not.
+    pub(super) fn contradicts(&self, change: &Change) -> bool {
+        let adds_other = change.add.is_some_and(|node| !self.nodes.contains(&node));
+        let drops_pinned = change.drop.is_some_and(|node| self.nodes.contains(&node));
+        change.add != change.drop && (adds_other || drops_pinned)
+    }
+
     /// Returns this pin with node `new` in the place of node `old`.
     pub(super) fn with_successor(&self, old: NodeId, new: NodeId) -> Self {
         let renamed = |nodes: &[NodeId]| nodes.iter().map(|node| if *node == old { new } else { *node }).collect();

@@ -3,6 +3,7 @@ mod moves;
 mod nodes;
 mod peers;
 mod pins;
+mod placement;
 mod topic_options;
 
 use quorate_cluster_config::{Address, limits};

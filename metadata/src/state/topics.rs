@@ -1,6 +1,6 @@
 //! Creates, alters and deletes topics.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use quorate_cluster_config::{
     NodeId, ReplicaId, TopicConfig, TopicId, TopicName, TopicOptionChanges, TopicOptions, limits,
@@ -8,10 +8,10 @@ use quorate_cluster_config::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Assignment, Counters, MetadataState, Row, TopicRow, moves::tombstone};
+use super::{Assignment, Counters, MetadataState, Row, TopicRow, levels::SAFER_PLACEMENT, moves::tombstone};
 use crate::{
     command::{MetadataRefusal, MetadataReply},
-    placement::place,
+    placement::{NodeLoad, Spread, place},
 };
 
 type Applied = Result<(MetadataReply, Vec<Row>), MetadataRefusal>;
@@ -54,6 +54,18 @@ fn invalid_option(error: TopicOptionError) -> MetadataRefusal {
 }
 
 impl MetadataState {
+    /// The options that are set on a topic; none if the topic does not exist.
+    #[must_use]
+    pub fn topic_options(&self, id: TopicId) -> &TopicOptions {
+        self.options.get(&id).map_or(TopicOptions::EMPTY, |options| options)
+    }
+
+    /// The same, in an allocation that each change replaces. It reveals even a change that was undone.
+    #[must_use]
+    pub fn shared_topic_options(&self, id: TopicId) -> Option<&Arc<TopicOptions>> {
+        self.options.get(&id)
+    }
+
     /// Returns the row that gives a topic these options, unless it has them or the cluster cannot store options yet.
     fn options_row(&self, topic: TopicId, options: TopicOptions) -> Option<Row> {
         let is_needed = self.level() >= TOPIC_OPTIONS && options != *self.topic_options(topic);
@@ -76,13 +88,32 @@ impl MetadataState {
         if self.carried.partitions() + partitions as usize > limits::PARTITIONS_MAX {
             return Err(MetadataRefusal::TooManyPartitions(limits::PARTITIONS_MAX));
         }
-        let placed = place(partitions, replication_factor, &self.loads(live));
+        let placed = if self.level() >= SAFER_PLACEMENT {
+            place(
+                partitions,
+                replication_factor,
+                &self.loads_for_new_partitions(replication_factor, live),
+                Spread::Even,
+            )
+        } else {
+            place(partitions, replication_factor, &self.loads(live), Spread::OnePerRack)
+        };
         let placed = placed.ok_or_else(|| self.not_enough_nodes(replication_factor))?;
         let mut assign = |node| {
             counters.replica += 1;
             Assignment { replica: ReplicaId(counters.replica - 1), node }
         };
         Ok(placed.into_iter().map(|nodes| nodes.into_iter().map(&mut assign).collect()).collect())
+    }
+
+    /// A partition that needs all its replicas avoids the nodes that may lack their volume, if enough others are live.
+    fn loads_for_new_partitions(&self, replication_factor: u32, live: &[NodeId]) -> Vec<NodeLoad> {
+        let mut loads = self.loads(live);
+        let is_safe = |load: &NodeLoad| load.live && load.takes_replicas && !self.may_lack_its_volume(load.node);
+        if replication_factor <= 2 && loads.iter().filter(|load| is_safe(load)).count() >= replication_factor as usize {
+            loads.retain(is_safe);
+        }
+        loads
     }
 
     fn not_enough_nodes(&self, wanted: u32) -> MetadataRefusal {

@@ -19,6 +19,7 @@ use quorate_log_engine::{PinnedDirectory, RealVfs, Vfs, create_directory};
 use quorate_raft::is_log_directory;
 use rustix::fs::{FlockOperation, flock};
 
+pub(crate) use self::stamps::verify_owner;
 pub use self::{
     pins::Pins,
     stamps::{StampError, Stamps},

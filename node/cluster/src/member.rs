@@ -24,11 +24,11 @@ use crate::{
     budget::Budget,
     certificates::Certificates,
     health::{
-        clocks::SharedClock, conditions::TaskConditions, failure_detector::FailureDetector, peer_details::PeerDetails,
-        peer_status::PeerStatusTable,
+        checked_keys::CheckedKeys, clocks::SharedClock, conditions::TaskConditions, failure_detector::FailureDetector,
+        peer_details::PeerDetails, peer_status::PeerStatusTable,
     },
     identity::Identity,
-    peers::{Dialer, Directory, KeyPlacement, Keyring, NodeStatus, NodeTransport, RpcPool, VersionedStatus},
+    peers::{Dialer, Directory, Keyring, NodeStatus, NodeTransport, RpcPool, VersionedStatus},
     registry::{Cleaner, Replicas},
 };
 
@@ -67,7 +67,7 @@ pub struct Member {
     /// The permits for concurrent checks of erasure.
     pub(crate) erasure_checks: Arc<Semaphore>,
     /// The last complete check of the keys of each indexed topic.
-    pub(crate) key_placements: parking_lot::Mutex<BTreeMap<TopicId, KeyPlacement>>,
+    pub(crate) key_placements: parking_lot::Mutex<BTreeMap<TopicId, CheckedKeys>>,
     /// The partitions whose key index this node still builds from the archive.
     pub(crate) indexing: parking_lot::Mutex<Vec<PartitionId>>,
     /// True if this node had no metadata at startup, so that it may replace a lost one.

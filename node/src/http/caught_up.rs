@@ -5,6 +5,8 @@
 //! probe, because that is no reason to keep clients away. Neither does a partition that remains leaderless: it has no
 //! majority for the next restart to break.
 //!
+//! Once the probe has passed, the failure of another node does not change it. Kubernetes would take all pods out of service.
+//!
 //! A node that has lost its disk returns with a new ID and no replicas, so nothing lags. It counts as caught up once
 //! the previous node at its address has been removed from the cluster, or its replicas have been rebuilt
 //! automatically. A new node may also replace one at another address, so it waits for each node that is down and has
@@ -33,7 +35,7 @@ use quorate_raft::GroupMembers;
 const LEADERS_WAIT: Duration = Duration::from_secs(120);
 
 /// Returns the reason that a rolling restart must still wait for this node, if any.
-pub(super) fn missing(member: &Member) -> Option<String> {
+pub(super) async fn missing(member: &Member) -> Option<String> {
     if member.has_caught_up.load(Acquire) {
         return None;
     }
@@ -59,6 +61,12 @@ pub(super) fn missing(member: &Member) -> Option<String> {
     {
         return Some("a change of the metadata voters is still in progress".to_owned());
     }
+    // After a power failure that a node has not survived, some node must still become ready for clients.
+    if let Some(why) = majority_at_risk(member)
+        && member.has_peer_that_caught_up().await
+    {
+        return Some(why);
+    }
     let own = member.replicas.statuses();
     match lagging(&own, &others, member.began.elapsed() < LEADERS_WAIT) {
         0 => {
@@ -67,6 +75,27 @@ pub(super) fn missing(member: &Member) -> Option<String> {
         }
         count => Some(format!("{count} of {} replicas have not caught up with a leader yet", own.len())),
     }
+}
+
+/// Describes another node without which the next restart would cost the metadata or a partition its majority, if there is any.
+fn majority_at_risk(member: &Member) -> Option<String> {
+    let state = member.metadata.state();
+    let missing = Vec::from_iter(state.nodes().map(|row| row.id).filter(|node| !member.stores_records(*node)));
+    if missing.is_empty() {
+        return None;
+    }
+    let voters = Vec::from_iter(member.metadata.raft().members().voters.into_values());
+    let groups = state.placed().into_iter().map(|placed| placed.nodes).chain([voters]);
+    let mut at_risk = groups.filter(|group| has_bare_majority(group, &missing)).flatten();
+    let node = at_risk.find(|node| *node != member.identity.node && missing.contains(node))?;
+    Some(format!(
+        "node {node} is down or cannot store records, so stopping another node would cost a majority: repair or remove it first"
+    ))
+}
+
+/// Returns true if a group has a majority without the missing nodes, but would lose it with one more.
+fn has_bare_majority(group: &[NodeId], missing: &[NodeId]) -> bool {
+    group.iter().filter(|node| !missing.contains(node)).count() == group.len() / 2 + 1
 }
 
 /// Describes a working node that cannot send entries to this one, if there is any.
@@ -79,11 +108,9 @@ fn unreached(member: &Member) -> Option<String> {
 
 /// Returns the remaining step for removing a previous node with the same address as `node`, if there is one.
 fn predecessor_remains(state: &MetadataState, node: NodeId) -> Option<String> {
-    let address = &state.node(node)?.place.peer_address;
     let is_rebuilt =
         |old: NodeId| state.healing().rebuilds.contains_key(&old) && !state.is_shunned(old) && !state.carries(old);
-    let predecessor =
-        state.nodes().find(|row| row.id != node && row.place.peer_address == *address && !is_rebuilt(row.id))?;
+    let predecessor = state.at_address_of(node).find(|row| !is_rebuilt(row.id))?;
     let old = predecessor.id;
     let next = if predecessor.leaving == Some(Leaving::Dead) {
         "`quorate cluster tasks` shows the progress".to_owned()
@@ -209,6 +236,16 @@ mod tests {
         assert!(lacks(&[1, 2], false) && lacks(&[1, 2, 4], true));
         assert!(lacks(&[1, 2, 9], false) && !lacks(&[1, 2, 3, 5, 9], false), "node 9 is down");
         assert!(!lacks(&[1, 2, 4], false) && !lacks(&[1, 2, 3], false) && !lacks(&[1, 4], false));
+    }
+
+    #[test]
+    fn a_missing_node_matters_only_to_a_group_with_a_bare_majority() {
+        let is_bare = |size, missing: u64| {
+            has_bare_majority(&Vec::from_iter((1..=size).map(NodeId)), &Vec::from_iter((1..=missing).map(NodeId)))
+        };
+        assert!(is_bare(3, 1) && is_bare(4, 1) && is_bare(5, 2));
+        assert!(!is_bare(3, 0) && !is_bare(5, 1), "it tolerates another failure");
+        assert!(!is_bare(2, 1) && !is_bare(3, 2), "it has no majority to lose");
     }
 
     #[test]

@@ -9,7 +9,7 @@
 //!
 //! The first two require no authentication: they reveal nothing sensitive, and their callers have no credentials.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use http_body_util::Full;
 use hyper::{
@@ -36,6 +36,7 @@ const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset
 const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// The `WWW-Authenticate` challenge.
 const CHALLENGE: &str = "Basic realm=\"Quorate\"";
+const CATCH_UP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns true if a request that starts with these bytes is for one of [`PATHS`].
 pub(super) fn is_probe(first: &[u8; FIRST_BYTES]) -> bool {
@@ -62,7 +63,7 @@ async fn route(broker: Arc<Broker>, caller: &Caller, request: &Parts) -> Respons
     }
     match request.uri.path() {
         "/livez" => response(StatusCode::OK, TEXT, "ok\n".to_owned()),
-        "/readyz" => match not_ready(&broker, request.uri.query()) {
+        "/readyz" => match not_ready(&broker, caught_up::is_requested(request.uri.query())).await {
             None => response(StatusCode::OK, TEXT, "ok\n".to_owned()),
             Some(why) => response(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{why}\n")),
         },
@@ -115,8 +116,15 @@ fn with_header(mut response: Response<Full<Bytes>>, (name, value): (HeaderName, 
     response
 }
 
+/// Repeats the probe for rolling restarts until it passes. Other nodes depend on its result, even if nobody requests it here.
+pub(crate) async fn watch_catch_up(broker: Arc<Broker>) {
+    while not_ready(&broker, true).await.is_some() {
+        tokio::time::sleep(CATCH_UP_INTERVAL).await;
+    }
+}
+
 /// Returns the reason that the node is not ready for clients, if any.
-fn not_ready(broker: &Broker, query: Option<&str>) -> Option<String> {
+async fn not_ready(broker: &Broker, must_catch_up: bool) -> Option<String> {
     let Some(member) = broker.cluster.member() else { return Some("the node is not part of a cluster yet".to_owned()) };
     if member.metadata.state().node(member.identity.node).is_none() {
         return Some("the node has not received the metadata of its cluster yet".to_owned());
@@ -126,9 +134,10 @@ fn not_ready(broker: &Broker, query: Option<&str>) -> Option<String> {
     }
     let of_node = |why: String| format!("node {}: {why}", member.identity.node);
     match member.replicas.starting() {
-        0 if caught_up::is_requested(query) => {
-            member.cannot_serve_readers().map(of_node).or_else(|| caught_up::missing(member))
-        }
+        0 if must_catch_up => match member.cannot_serve_readers() {
+            Some(why) => Some(of_node(why)),
+            None => caught_up::missing(member).await,
+        },
         0 => member.cannot_serve().map(of_node),
         count => Some(format!("{count} replicas are still being opened")),
     }

@@ -15,7 +15,14 @@ struct State {
     live: BTreeMap<Vec<u8>, Vec<u8>>,
     flushed: BTreeMap<Vec<u8>, Vec<u8>>,
     refuses: bool,
+    is_corrupt: bool,
     holds: bool,
+}
+
+impl State {
+    fn check_intact(&self) -> Result<(), KvError> {
+        if self.is_corrupt { Err(KvError("Corruption: block checksum mismatch".into())) } else { Ok(()) }
+    }
 }
 
 impl MemoryStore {
@@ -41,6 +48,11 @@ impl MemoryStore {
     /// Enables or disables the failure of all writes.
     pub fn refuse(&self, refuses: bool) {
         self.state().refuses = refuses;
+    }
+
+    /// Makes all writes and scans report corruption, as RocksDB does, or ends that.
+    pub fn corrupt(&self, is_corrupt: bool) {
+        self.state().is_corrupt = is_corrupt;
     }
 
     /// Blocks all flushes until the next crash, or releases them.
@@ -76,11 +88,13 @@ impl KvStore for Mount {
 
     fn scan(&self, prefix: &[u8]) -> Result<Vec<(Vec<u8>, Vec<u8>)>, KvError> {
         let matches = |(key, _): &(&Vec<u8>, &Vec<u8>)| key.starts_with(prefix);
+        self.with(|state| state.check_intact())??;
         self.with(|state| state.live.iter().filter(matches).map(|(key, value)| (key.clone(), value.clone())).collect())
     }
 
     fn write(&self, batch: KvBatch) -> Result<(), KvError> {
         self.with(|state| {
+            state.check_intact()?;
             if state.refuses {
                 return Err(KvError("the disk rejected the write".into()));
             }

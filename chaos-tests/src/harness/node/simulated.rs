@@ -148,6 +148,7 @@ impl Host for SimulatedHost {
         let free = [(faults.no_space, 0), (full, FULL_DISK_FREE_BYTES), (faults.nearly_full, NEARLY_FULL_FREE_BYTES)];
         disk.set_capacity(free.into_iter().find_map(|(is_on, bytes)| is_on.then(|| disk.bytes_used() + bytes)));
         self.node.store.refuse(faults.store_fails);
+        self.node.store.corrupt(faults.store_is_corrupt);
         self.node.store.hold(faults.store_hangs);
         self.node.clock.set_offset_ms(clock_offset_ms);
         Ok(())

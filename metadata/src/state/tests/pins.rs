@@ -142,3 +142,14 @@ fn a_pin_ends_with_its_node_its_replication_factor_or_its_topic() {
         assert!(!state.has_pins(), "{command:?}");
     }
 }
+
+#[test]
+fn a_plan_from_before_a_cancellation_starts_nothing() {
+    let mut state = cluster(3);
+    reassign(&mut state, &[(0, &[1, 2, 4])]).unwrap();
+    let changes = plan(&state.planned(), &state.loads(&[1, 2, 3, 4].map(NodeId)), Goal::Required);
+    let start = MetadataCommand::StartMoves { changes };
+    assert_eq!(state.clone().apply(&start, 31).0, MetadataReply::MovesStarted { count: 1 });
+    reassign(&mut state, &[(0, &[])]).unwrap();
+    assert_eq!(state.apply(&start, 31).0, MetadataReply::MovesStarted { count: 0 });
+}

@@ -16,7 +16,7 @@ mod tests;
 use std::{
     io::{self, ErrorKind},
     ops::RangeInclusive,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::Arc,
 };
 
@@ -62,6 +62,31 @@ impl Part {
         };
         (self.name(stamp) == name).then_some(stamp)
     }
+
+    fn find(&self, vfs: &dyn Vfs, root: &Path) -> Result<Vec<Stamp>, DataDirError> {
+        let path = root.join(self.directory);
+        match vfs.list(&path) {
+            Ok(names) => Ok(names.iter().filter_map(|name| self.parse(name)).collect()),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+            Err(source) => Err(DataDirError::Io { path, source }),
+        }
+    }
+}
+
+/// Checks that no directory has the stamp of another node. It needs no store, which may be corrupt. Blocks.
+pub(crate) fn verify_owner(vfs: &dyn Vfs, root: &Path, cluster: ClusterId, node: NodeId) -> Result<(), DataDirError> {
+    for part in [&OF_REPLICAS, &OF_JOURNAL] {
+        let stamps = part.find(vfs, root)?;
+        if let Some(other) = stamps.iter().find(|stamp| stamp.cluster != cluster || stamp.node != node) {
+            let problem = format!(
+                "it belongs to cluster {} and node {}, but this is node {node} of cluster {cluster}: is the right disk mounted?",
+                other.cluster, other.node
+            );
+            let source = io::Error::new(ErrorKind::InvalidData, problem);
+            return Err(DataDirError::Io { path: root.join(part.directory), source });
+        }
+    }
+    Ok(())
 }
 
 /// An error of [`Stamps`].
@@ -149,7 +174,7 @@ impl Stamps {
                 })
             }
         };
-        let problem = match &self.find(part)?[..] {
+        let problem = match &part.find(&*self.vfs, &self.root)?[..] {
             [] => (lowest > 0).then(|| {
                 "it is missing, empty, or not the directory that this node last used: is its disk mounted?".to_owned()
             }),
@@ -190,19 +215,10 @@ impl Stamps {
         Stamp { cluster: self.cluster, node: self.node, generation }
     }
 
-    fn find(&self, part: &Part) -> Result<Vec<Stamp>, DataDirError> {
-        let path = self.root.join(part.directory);
-        match self.vfs.list(&path) {
-            Ok(names) => Ok(names.iter().filter_map(|name| part.parse(name)).collect()),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
-            Err(source) => Err(DataDirError::Io { path, source }),
-        }
-    }
-
     fn write(&self, part: &Part, stamp: Stamp) -> Result<(), DataDirError> {
         let directory = self.root.join(part.directory);
         let path_of = |stamp| directory.join(part.name(stamp));
-        let found = self.find(part)?;
+        let found = part.find(&*self.vfs, &self.root)?;
         let replace = || {
             if found.is_empty() {
                 self.vfs.create_directory(&directory)?;

@@ -10,8 +10,7 @@ use std::{
 
 use quorate_cluster_config::NodeId;
 use quorate_metadata::{
-    Change, HealingChange, Leaving, MetadataCommand, MetadataState, MoveStep, NodeRow, Placed, RebuildCause,
-    plan_rebuild,
+    Change, HealingChange, Leaving, MetadataCommand, MoveStep, NodeRow, Placed, RebuildCause, plan_rebuild,
 };
 
 use super::{
@@ -47,6 +46,19 @@ pub(super) struct Controller {
     timers: BTreeMap<NodeId, Timers>,
 }
 
+/// The inputs of one decision.
+#[derive(Clone, Copy)]
+pub(super) struct Inputs<'a> {
+    pub(super) outlook: &'a Outlook<'a>,
+    pub(super) rebuild_after: Duration,
+    /// The time since the last decision.
+    pub(super) elapsed: Duration,
+    /// Returns the partitions, with their sizes, as they will be placed after the current reassignments.
+    pub(super) planned: &'a dyn Fn() -> Vec<Placed>,
+    /// The nodes on which new replicas have failed.
+    pub(super) avoided: &'a BTreeSet<NodeId>,
+}
+
 /// The commands to execute in order, and the explanations for operators.
 #[derive(Debug, Default)]
 pub(super) struct Decision {
@@ -69,25 +81,13 @@ fn cause(outlook: &Outlook<'_>, node: NodeId) -> Option<RebuildCause> {
 
 /// Returns true if a node is down, and a working node has taken its peer address.
 fn has_successor(outlook: &Outlook<'_>, old: &NodeRow) -> bool {
-    let succeeds = |new: &NodeRow| {
-        new.place.peer_address == old.place.peer_address
-            && new.leaving.is_none()
-            && outlook.fitness(new.id).stores_records()
-    };
-    old.leaving.is_none() && outlook.fitness(old.id) == Fitness::Down && outlook.state.nodes().any(succeeds)
+    let works = |new: &NodeRow| new.leaving.is_none() && outlook.fitness(new.id).stores_records();
+    old.leaving.is_none() && outlook.fitness(old.id) == Fitness::Down && outlook.state.at_address_of(old.id).any(works)
 }
 
 impl Controller {
-    /// `elapsed` is the time since the last decision. `planned` returns the partitions, with their sizes, as they will be placed after
-    /// the current reassignments. `avoided` are the nodes on which new replicas have failed.
-    pub(super) fn decide(
-        &mut self,
-        outlook: &Outlook<'_>,
-        rebuild_after: Duration,
-        elapsed: Duration,
-        planned: impl Fn() -> Vec<Placed>,
-        avoided: &BTreeSet<NodeId>,
-    ) -> Decision {
+    pub(super) fn decide(&mut self, inputs: Inputs<'_>) -> Decision {
+        let Inputs { outlook, rebuild_after, elapsed, planned, avoided } = inputs;
         let (state, mut decision, mut has_turn) = (outlook.state, Decision::default(), true);
         self.timers.retain(|node, _| state.node(*node).is_some());
         let successors = state.healing().rejoined.keys().filter_map(|node| state.node(*node));
@@ -179,19 +179,14 @@ impl Controller {
     }
 }
 
-/// Returns true if these are two nodes with the same peer address.
-pub(super) fn shares_address(state: &MetadataState, one: NodeId, other: NodeId) -> bool {
-    let address = |node| state.node(node).map(|row| &row.place.peer_address);
-    one != other && address(one) == address(other)
-}
-
 /// Returns the space that each node has left for the replicas of node `lost`. `planned` has the space that the partitions need.
 fn room(outlook: &Outlook<'_>, lost: NodeId, planned: &[Placed]) -> BTreeMap<NodeId, u64> {
     let needed = bytes_by_node(planned);
     let left = |node: NodeId, free: u64| {
         let usable = free.saturating_add(outlook.disks.get(&node).map_or(0, |disk| disk.stored));
         // A successor needs no headroom: the cluster only returns to its former state.
-        let usable = if shares_address(outlook.state, lost, node) { with_headroom(usable) } else { usable };
+        let is_successor = outlook.state.at_address_of(lost).any(|new| new.id == node);
+        let usable = if is_successor { with_headroom(usable) } else { usable };
         if free == 0 { 0 } else { usable.saturating_sub(needed.get(&node).copied().unwrap_or(0)) }
     };
     outlook.vitals.iter().map(|(node, vitals)| (*node, left(*node, vitals.room_bytes))).collect()
@@ -207,8 +202,7 @@ fn plan(
     let state = outlook.state;
     // A partition that retention has trimmed has reached its size, and a successor only restores the former placement.
     let trimmed = outlook.partitions_with(|replica| replica.log_start_offset > 0);
-    let is_replaced =
-        outlook.vitals.keys().any(|new| outlook.is_target(*new, avoided) && shares_address(state, node, *new));
+    let is_replaced = state.at_address_of(node).any(|new| outlook.is_target(new.id, avoided));
     let may_grow = |partition| !is_replaced && !trimmed.contains(&partition);
     let planned = &with_needed_space(state, planned, &outlook.disks, may_grow);
     let mut room = room(outlook, node, planned);

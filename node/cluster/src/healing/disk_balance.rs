@@ -11,7 +11,7 @@ use quorate_cluster_config::NodeId;
 use quorate_metadata::{MetadataCommand, Placed, USAGE_MAX_PERCENT, plan_disk_balance};
 
 use super::{
-    controller::{Decision, shares_address},
+    controller::{Decision, Inputs},
     holds::Outlook,
 };
 use crate::{health::fitness::Action, peers::Fitness};
@@ -34,15 +34,8 @@ impl DiskBalance {
         self.filling_for.is_empty()
     }
 
-    /// The arguments are those of [`Controller::decide`](super::controller::Controller::decide).
-    pub(super) fn decide(
-        &mut self,
-        outlook: &Outlook<'_>,
-        rebuild_after: Duration,
-        elapsed: Duration,
-        planned: impl Fn() -> Vec<Placed>,
-        avoided: &BTreeSet<NodeId>,
-    ) -> Decision {
+    pub(super) fn decide(&mut self, inputs: Inputs<'_>) -> Decision {
+        let Inputs { outlook, rebuild_after, elapsed, planned, avoided } = inputs;
         let state = outlook.state;
         let mut decision = Decision::default();
         let waited_before = std::mem::take(&mut self.filling_for);
@@ -86,8 +79,7 @@ fn plan(
 ) -> Option<MetadataCommand> {
     let state = outlook.state;
     let mut targets = Vec::from_iter(outlook.disks.keys().copied().filter(|node| outlook.is_target(*node, avoided)));
-    // A node at the address of another one may only lack its volume, and mounting that would hide its replicas.
-    targets.retain(|target| !state.nodes().any(|other| shares_address(state, other.id, *target)));
+    targets.retain(|target| !state.may_lack_its_volume(*target));
     // A new replica may be unable to copy the log past the damage.
     let damaged = outlook.partitions_with(|replica| replica.failure.is_some());
     let mut loads = state.loads(&targets);

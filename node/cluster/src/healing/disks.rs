@@ -27,9 +27,9 @@ impl Disk {
 }
 
 impl Member {
-    /// Returns the disks of the nodes that have reported their free space. It assumes that all have the reserve of this one.
-    pub(crate) fn disks(&self) -> BTreeMap<NodeId, Disk> {
-        let disk = |status: Arc<NodeStatus>| {
+    /// Returns the disks of those of these nodes that have reported their free space. It assumes that all have the reserve of this one.
+    pub(crate) fn disks(&self, statuses: &[Arc<NodeStatus>]) -> BTreeMap<NodeId, Disk> {
+        let disk = |status: &Arc<NodeStatus>| {
             let available = match status.node == self.identity.node {
                 true => self.disk_available_bytes()?,
                 false => self.peer_details.machines.read().get(&status.node)?.disk_available_bytes?,
@@ -38,7 +38,7 @@ impl Member {
             let capacity = stored.saturating_add(available).saturating_sub(self.space.reserve());
             Some((status.node, Disk { stored, capacity }))
         };
-        self.statuses().into_iter().filter_map(disk).collect()
+        statuses.iter().filter_map(disk).collect()
     }
 
     /// Returns the statuses of the nodes that are up, including this one.

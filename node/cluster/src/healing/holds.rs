@@ -31,11 +31,12 @@ pub(super) struct Outlook<'a> {
 impl<'a> Outlook<'a> {
     pub(super) fn of(cluster: &Cluster, member: &Member, state: &'a MetadataState) -> Self {
         let builds: BTreeSet<String> = cluster.machines(member).into_values().map(|machine| machine.version).collect();
+        let statuses = member.statuses();
         Self {
             state,
             vitals: member.vitals(),
-            disks: member.disks(),
-            statuses: member.statuses(),
+            disks: member.disks(&statuses),
+            statuses,
             has_mixed_builds: builds.len() > 1,
             now_ms: member.clock.now_ms(),
         }

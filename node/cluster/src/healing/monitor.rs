@@ -60,6 +60,8 @@ pub(crate) async fn assess_fitness(cluster: Arc<Cluster>, member: Arc<Member>) {
         others.remove(&member.identity.node);
         verdict.update(evidence(&member, &sample, &own, &others), Instant::now());
         (own.fitness, own.cause, own.duration) = (verdict.fitness, verdict.cause.clone(), verdict.since.elapsed());
+        let has_just_filled_up = verdict.has_just_filled_up(Instant::now());
+        member.healing.has_just_filled_up.store(has_just_filled_up, Relaxed);
         // Behind a firewall, it may keep the metadata leadership, although no request reaches it.
         let is_unreachable = own.fitness == Fitness::Partitioned && is_behind_firewall(&member);
         let is_broken = own.fitness >= Fitness::Stalled || metadata.status().storage_full || is_unreachable;
@@ -67,10 +69,12 @@ pub(crate) async fn assess_fitness(cluster: Arc<Cluster>, member: Arc<Member>) {
         let is_broken = is_broken && !quorate_planted_bugs::PlantedBug::StalledLeaderStays.is_planted();
         if is_broken {
             others.retain(|_, peer| verdict::can_rely_on(&own, peer) && !(is_unreachable && peer.fitness.is_unfit()));
-            let partitions = member.replicas.leading();
-            partitions.iter().map(|replica| replica.raft()).chain([metadata]).for_each(|led| abdicate(led, &others));
+            abdicate(metadata, &others);
             // If all disks are full, clients need every node to read and trim.
             others.retain(|_, peer| own.fitness >= Fitness::Stalled || peer.fitness != Fitness::Full);
+            if !has_just_filled_up {
+                member.replicas.leading().iter().for_each(|led| abdicate(led.raft(), &others));
+            }
             // The voters that this node knows may be out of date, so it does not return because one of them fails.
             own.is_withdrawn = works_without_us(metadata, &others) || before.is_withdrawn && !others.is_empty();
         }

@@ -1,13 +1,19 @@
 //! The fitness of every node, as this one knows it.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
+use futures::future::join_all;
 use quorate_cluster_config::NodeId;
+use tokio::time::timeout;
 
 use crate::{
     Member,
-    peers::{Fitness, Vitals},
+    peers::{Fitness, Vitals, within},
 };
+
+/// The first version of the peer protocol with `has_caught_up`.
+const CAUGHT_UP_SINCE: u16 = 18;
+const CAUGHT_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Member {
     /// Returns the fitness of a node, as far as this one knows.
@@ -38,6 +44,23 @@ impl Member {
     pub fn unreached_by(&self) -> Option<NodeId> {
         let mut others = self.directory.nodes().into_iter().filter(|node| *node != self.identity.node);
         others.find(|node| self.fitness_of(*node).stores_records() && !self.directory.is_reached_by(*node))
+    }
+
+    /// Returns true if a node is up, and its disk works and has room.
+    pub fn stores_records(&self, node: NodeId) -> bool {
+        self.fitness_of(node).stores_records()
+    }
+
+    /// Returns false if no other working node has caught up since its start. One that cannot be asked may have.
+    pub async fn has_peer_that_caught_up(&self) -> bool {
+        let ask = async |node| {
+            let client = self.rpc.get(node).await.ok().filter(|client| client.version >= CAUGHT_UP_SINCE)?;
+            client.has_caught_up(within(CAUGHT_UP_TIMEOUT)).await.ok()
+        };
+        let mut peers = self.directory.nodes();
+        peers.retain(|node| *node != self.identity.node && self.fitness_of(*node) < Fitness::Stalled);
+        let responses = join_all(peers.into_iter().map(|node| timeout(CAUGHT_UP_TIMEOUT, ask(node)))).await;
+        responses.into_iter().any(|response| response != Ok(Some(false)))
     }
 
     /// Returns true if the disk of any node is known to be full.

@@ -11,7 +11,7 @@ use quorate_metadata::{HealingChange, MetadataCommand, MetadataReply};
 use tokio::time::Instant;
 
 use super::{
-    controller::{Controller, Decision},
+    controller::{Controller, Decision, Inputs},
     disk_balance::DiskBalance,
     holds::Outlook,
 };
@@ -84,10 +84,11 @@ fn decide(
     let state = member.metadata.state();
     let outlook = Outlook::of(cluster, member, &state);
     let mut decision = match member.healing.config.rebuild_after {
-        Some(after) => {
+        Some(rebuild_after) => {
             let planned = || member.weighed(state.planned());
-            let mut decision = controllers.rebuild.decide(&outlook, after, elapsed, planned, avoided);
-            let balance = controllers.disks.decide(&outlook, after, elapsed, planned, avoided);
+            let inputs = Inputs { outlook: &outlook, rebuild_after, elapsed, planned: &planned, avoided };
+            let mut decision = controllers.rebuild.decide(inputs);
+            let balance = controllers.disks.decide(inputs);
             decision.actions.extend(balance.actions);
             // Both plans would use the same room.
             if decision.commands.is_empty() {

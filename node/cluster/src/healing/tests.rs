@@ -15,7 +15,7 @@ use quorate_metadata::{
 use tokio::time::Instant;
 
 use super::{
-    controller::Controller,
+    controller::{Controller, Inputs},
     disk_balance::DiskBalance,
     disks::Disk,
     holds::Outlook,
@@ -107,8 +107,15 @@ impl Cluster {
                     .map(|placed| Placed { bytes: self.partition_bytes, ..placed })
                     .collect()
             };
-            let mut decision = self.controller.decide(&outlook, 100 * SECOND, SECOND, planned, &BTreeSet::new());
-            let balance = self.disk_balance.decide(&outlook, 100 * SECOND, SECOND, planned, &BTreeSet::new());
+            let inputs = Inputs {
+                outlook: &outlook,
+                rebuild_after: 100 * SECOND,
+                elapsed: SECOND,
+                planned: &planned,
+                avoided: &BTreeSet::new(),
+            };
+            let mut decision = self.controller.decide(inputs);
+            let balance = self.disk_balance.decide(inputs);
             decision.actions.extend(balance.actions);
             decision.commands.extend(balance.commands);
             self.messages = decision.actions.into_iter().map(|action| action.message).collect();
@@ -234,6 +241,20 @@ fn a_disk_that_fails_during_a_rebuild_becomes_its_cause() {
         cluster.run(100);
         assert_eq!(cluster.state.healing().rebuilds[&NodeId(1)], cause);
     }
+}
+
+#[test]
+fn a_disk_that_fills_again_and_again_has_only_just_filled_up_once() {
+    let start = Instant::now();
+    let mut verdict = Verdict::new(start);
+    let mut update = |seconds: u32, is_full: bool| {
+        let now = start + seconds * SECOND;
+        verdict.update(is_full.then(|| (Fitness::Full, String::new())).into_iter().collect(), now);
+        verdict.has_just_filled_up(now)
+    };
+    assert!(update(1, true) && update(2, true));
+    assert!(!update(3, false) && !update(4, true));
+    assert!(!update(5, false) && !update(100, false) && update(101, true), "it was fit in between");
 }
 
 #[test]

@@ -16,6 +16,8 @@ const SLOW_SYNC: Duration = Duration::from_millis(250);
 /// The time without a fault after which a node counts as fit again. It doubles with each relapse.
 const PROBATION: Duration = Duration::from_secs(30);
 const PROBATION_MAX: Duration = Duration::from_secs(15 * 60);
+/// The time that a node needs to notice its full disk, and the others to learn of it.
+const FULL_DISK_REPORT_DELAY: Duration = Duration::from_secs(3);
 
 /// The current signs of faults, each with its description.
 pub(super) type Evidence = BTreeMap<Fitness, String>;
@@ -38,6 +40,8 @@ pub(super) struct Verdict {
     pub(super) since: Instant,
     first_seen: BTreeMap<Fitness, Instant>,
     probation: Duration,
+    /// The first time that the disk was full since the node was last fit.
+    filled_at: Option<Instant>,
 }
 
 impl Verdict {
@@ -48,6 +52,7 @@ impl Verdict {
             since: now,
             first_seen: BTreeMap::new(),
             probation: Duration::ZERO,
+            filled_at: None,
         }
     }
 
@@ -71,9 +76,19 @@ impl Verdict {
             let is_relapse = now < self.since + PROBATION_MAX;
             self.probation = if is_relapse { (2 * self.probation).clamp(PROBATION, PROBATION_MAX) } else { PROBATION };
         }
+        match fitness {
+            Fitness::Fit => self.filled_at = None,
+            Fitness::Full => self.filled_at = self.filled_at.or(Some(now)),
+            _ => {}
+        }
         if fitness != self.fitness {
             (self.fitness, self.cause, self.since) = (fitness, cause, now);
         }
+    }
+
+    /// Returns true if the disk is full, but the other nodes may not have reported yet that theirs are too.
+    pub(super) fn has_just_filled_up(&self, now: Instant) -> bool {
+        self.fitness == Fitness::Full && self.filled_at.is_some_and(|at| now < at + FULL_DISK_REPORT_DELAY)
     }
 }
 

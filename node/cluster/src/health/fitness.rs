@@ -2,7 +2,10 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, atomic::AtomicU64},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64},
+    },
     time::Duration,
 };
 
@@ -86,6 +89,9 @@ pub struct Healing {
     pub(crate) rebuilds: Mutex<Option<(Instant, Vec<Action>)>>,
     /// The rejected requests to rejoin, by node.
     pub(crate) rejoins: Mutex<BTreeMap<NodeId, (Instant, Action)>>,
+    /// True if its disk has only just become full. Those of the others may have too, without a report yet. A successor that cannot
+    /// save its vote would leave a partition without a leader, and so without reads.
+    pub(crate) has_just_filled_up: AtomicBool,
     withdrawal: Notify,
     is_abandoned: watch::Sender<bool>,
 }

@@ -1,5 +1,6 @@
 //! The state that a node keeps about its own health and that of the other nodes. The tasks in `monitor/` update it.
 
+pub(crate) mod checked_keys;
 pub(crate) mod clocks;
 pub(crate) mod conditions;
 pub(crate) mod failure_detector;

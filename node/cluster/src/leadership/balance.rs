@@ -7,7 +7,7 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::{Duration, Instant},
 };
 
@@ -81,6 +81,9 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
         let Some(us) = state.node(member.identity.node) else { continue };
         // A node whose storage does not work cannot wait for transfers: see `healing/monitor.rs`.
         let is_unfit = (Fitness::NoArchive..=Fitness::Full).contains(&member.healing.fitness());
+        if member.healing.has_just_filled_up.load(Relaxed) {
+            continue;
+        }
         #[cfg(feature = "planted-bugs")]
         if is_unfit && quorate_planted_bugs::PlantedBug::UnfitLeaderStays.is_planted() {
             continue;

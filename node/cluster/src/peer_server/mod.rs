@@ -10,7 +10,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Debug,
     ops::Range,
-    sync::Arc,
+    sync::{Arc, atomic::Ordering::Acquire},
     time::Duration,
 };
 
@@ -265,6 +265,10 @@ impl PeerApi for PeerServer {
     async fn report_with_vitals(self, _: Context) -> Result<(NodeReport, Listeners, Machine, Vitals), PeerFailure> {
         let member = self.member()?;
         Ok((member.report(), member.own_listeners(), self.cluster.machine(member), member.healing.own()))
+    }
+
+    async fn has_caught_up(self, _: Context) -> bool {
+        self.member().is_ok_and(|member| member.has_caught_up.load(Acquire))
     }
 
     async fn rejoin(self, _: Context, request: Rejoin) -> Result<(Joined, PeersRow), PeerFailure> {

@@ -349,6 +349,8 @@ pub(crate) trait PeerApi {
     async fn key_placements(topics: BTreeSet<TopicId>) -> Vec<(PartitionId, KeyPlacement, bool)>;
     /// Since version 17: like `erase`, but fails with the reason if waiting is not enough.
     async fn try_erase(partition: PartitionId, index: u64) -> Result<bool, String>;
+    /// Since version 18: returns true if the node has caught up since it started, and so is ready for clients.
+    async fn has_caught_up() -> bool;
 }
 
 impl Carrier for PeerApiRequest {

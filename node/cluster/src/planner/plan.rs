@@ -121,15 +121,12 @@ fn understood_by_all(member: &Member, state: &MetadataState, level: u32) -> bool
 /// Returns the nodes that cannot store records, and are neither leaving nor rebuilt. A rebalance does not end without them.
 /// Unless they are only full, it moves nothing meanwhile, since that might have to be undone.
 ///
-/// A node with a successor at its address counts until it is removed. The successor may be the same machine without its volume, and
-/// mounting that would hide the replicas that it has received.
+/// A node with a successor at its address counts until it is removed: see [`MetadataState::may_lack_its_volume`].
 pub(crate) fn awaited(member: &Member, state: &MetadataState) -> Vec<NodeId> {
     let live = member.storing_nodes();
     let is_missing = |row: &NodeRow| !live.contains(&row.id) && !state.healing().rebuilds.contains_key(&row.id);
-    let has_successor = |old: &NodeRow| {
-        let mut newer = state.nodes().filter(|new| new.id > old.id && live.contains(&new.id));
-        newer.any(|new| new.place.peer_address == old.place.peer_address)
-    };
+    let has_successor =
+        |old: &NodeRow| state.at_address_of(old.id).any(|new| new.id > old.id && live.contains(&new.id));
     let staying = state.nodes().filter(|row| row.leaving.is_none());
     staying.filter(|row| is_missing(row) || has_successor(row)).map(|row| row.id).collect()
 }
@@ -145,7 +142,7 @@ async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, awaits_paused: bo
         let capacity = limits::MOVES_PER_COMMAND_MAX.saturating_sub(state.moves().count());
         let goal = if even { Goal::Even } else { Goal::Required };
         let (partitions, mut nodes) = (planning.weighed(state.planned()), state.loads(&planning.storing_nodes()));
-        let disks = planning.disks();
+        let disks = planning.disks(&planning.statuses());
         for load in &mut nodes {
             load.takes_more &= !paused.contains(&load.node);
             let is_full = even && awaited.contains(&load.node);

@@ -16,7 +16,7 @@ use quorate_raft::{KvStore, MemoryStore};
 use self::membership::{Membership, Step, store_id};
 use crate::{
     Build,
-    data_dir::DataDir,
+    data_dir::{DataDir, DataDirError, verify_owner},
     identity::{Identity, Origin},
     net::Net,
     node_key,
@@ -60,6 +60,20 @@ impl Rejoiner {
     #[must_use]
     pub fn has_same_store(&self, config: &NodeConfig) -> bool {
         self.0.store_id.is_some() && self.0.store_id == store_id(&config.data_dir)
+    }
+
+    /// Checks that the files that a rejoin would set aside are those of this node.
+    ///
+    /// # Errors
+    /// If a directory belongs to another node, or cannot be listed.
+    pub fn verify_owner(&self, config: &NodeConfig, vfs: &dyn Vfs) -> Result<(), DataDirError> {
+        verify_owner(vfs, &config.data_dir, self.0.cluster, self.0.node)
+    }
+
+    /// Returns true if the cluster has granted a new identity, and the old files are not set aside yet.
+    #[must_use]
+    pub fn is_admitted(&self) -> bool {
+        matches!(self.0.step, Step::Admitted(_))
     }
 
     fn record(&mut self, data_dir: &DataDir, step: Step) -> io::Result<()> {

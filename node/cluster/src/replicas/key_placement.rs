@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::{
     Member,
+    health::checked_keys::CheckedKeys,
     peers::{KeyPlacement, within},
 };
 
@@ -25,13 +26,19 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Member {
+    fn known_key_placement(&self, topic: TopicId) -> KeyPlacement {
+        let state = self.metadata.state();
+        let known = self.key_placements.lock();
+        let checked = known.get(&topic).filter(|checked| checked.applies_to(&state, topic));
+        checked.map_or(KeyPlacement::Indexing, |checked| checked.placement)
+    }
+
     /// Returns the placement of the keys in all partitions of an indexed topic.
     pub async fn key_placement(&self, topic: TopicId) -> KeyPlacement {
-        let known = || self.key_placements.lock().get(&topic).copied().unwrap_or(KeyPlacement::Indexing);
-        if known() != KeyPlacement::Correct {
+        if self.known_key_placement(topic) != KeyPlacement::Correct {
             Box::pin(self.refresh_key_placements(&[topic].into())).await;
         }
-        known()
+        self.known_key_placement(topic)
     }
 
     /// Returns the placement in those partitions of the topics that this node leads, unless their index has failed. The flag is
@@ -65,6 +72,7 @@ impl Member {
     }
 
     async fn refresh_key_placements(&self, topics: &BTreeSet<TopicId>) {
+        let before = self.metadata.state();
         let ask = |node| async move {
             let peer = self.rpc.get(node).await.ok()?;
             if peer.version < SINCE {
@@ -80,41 +88,36 @@ impl Member {
         found.sort_by_key(|(_, placement, leads)| (*placement != KeyPlacement::Indexing, *leads, *placement));
         let found: BTreeMap<_, _> = found.into_iter().map(|(id, placement, _)| (id, placement)).collect();
         let mut known = self.key_placements.lock();
-        for topic in topics.iter().copied().filter(|topic| self.metadata.state().topic_options(*topic).has_key_index())
-        {
+        for topic in topics.iter().copied() {
+            let Some(options) = before.shared_topic_options(topic).filter(|options| options.has_key_index()) else {
+                continue;
+            };
+            let earlier = known.get(&topic).filter(|checked| checked.applies_to(&before, topic));
             let partitions = found.range(PartitionId { topic, index: 0 }..=PartitionId { topic, index: u32::MAX });
-            match (partitions.map(|(_, placement)| *placement).max(), known.get(&topic)) {
+            match (partitions.map(|(_, placement)| *placement).max(), earlier.map(|checked| checked.placement)) {
                 (None | Some(KeyPlacement::Indexing), _) => {}
                 (Some(KeyPlacement::Correct), None) if !has_all => {}
-                (_, Some(KeyPlacement::Misplaced { partition, .. })) if !found.contains_key(partition) => {}
-                (Some(placement), _) => _ = known.insert(topic, placement),
+                (_, Some(KeyPlacement::Misplaced { partition, .. })) if !found.contains_key(&partition) => {}
+                (Some(placement), _) => _ = known.insert(topic, CheckedKeys { placement, options: options.clone() }),
             }
         }
     }
 }
 
-/// Refreshes the results for the topics of this node's replicas, and forgets one as soon as its index is removed.
+/// Refreshes the results for the topics of this node's replicas.
 pub(super) async fn keep_current(member: &Arc<Member>) {
-    let refresh = async {
-        loop {
-            sleep(REFRESH_INTERVAL).await;
-            let (state, replicas) = (member.metadata.state(), member.replicas.statuses());
-            let mut topics: BTreeSet<_> = replicas.iter().map(|replica| replica.partition.topic).collect();
-            topics.retain(|id| {
-                state.topic_options(*id).has_key_index()
-                    && state.topic(*id).is_some_and(|topic| topic.config.partitions > 1)
-            });
-            if !topics.is_empty() {
-                member.refresh_key_placements(&topics).await;
-            }
+    loop {
+        sleep(REFRESH_INTERVAL).await;
+        let state = member.metadata.state();
+        member.key_placements.lock().retain(|topic, checked| checked.applies_to(&state, *topic));
+        let mut topics: BTreeSet<_> =
+            member.replicas.statuses().iter().map(|replica| replica.partition.topic).collect();
+        topics.retain(|id| {
+            state.topic_options(*id).has_key_index()
+                && state.topic(*id).is_some_and(|topic| topic.config.partitions > 1)
+        });
+        if !topics.is_empty() {
+            member.refresh_key_placements(&topics).await;
         }
-    };
-    let forget = async {
-        let mut applied = member.metadata.applied_end();
-        while applied.changed().await.is_ok() {
-            let state = member.metadata.state();
-            member.key_placements.lock().retain(|topic, _| state.topic_options(*topic).has_key_index());
-        }
-    };
-    join(refresh, forget).await;
+    }
 }

@@ -65,3 +65,13 @@ fn a_new_node_takes_over_emptied_replicas_but_not_the_journal_of_another() {
     new.advance().unwrap();
     new.verify(false).unwrap();
 }
+
+#[test]
+fn the_owner_is_known_without_the_store() {
+    let disk = Disk::default();
+    let verify = |cluster, node| verify_owner(&*disk.vfs(), Path::new("/data"), ClusterId(cluster), NodeId(node));
+    verify(0xab, 4).unwrap();
+    stamps(&disk, &Arc::default()).advance().unwrap();
+    verify(0xab, 3).unwrap();
+    assert!(verify(0xab, 4).is_err() && verify(0xac, 3).is_err());
+}
