@@ -1,7 +1,7 @@
 # The long tier of the tests, which CONTRIBUTING.md describes. Included by the Makefile.
 
 # Each part runs alone, too. The workflow in .github/workflows/long.yml gets them from `make long-parts`.
-LONG_PARTS := seeds planted test-late test-real-time chaos-full-rate linearizability optimized-demo released mixed-versions \
+LONG_PARTS := seeds lifetimes planted test-late test-real-time chaos-full-rate linearizability optimized-demo released mixed-versions \
 	all-clients check-targets from-git sdk-packages packaging artifacts
 
 .PHONY: long long-parts $(LONG_PARTS) soak
@@ -20,6 +20,10 @@ seeds: simulator
 	$(SIMULATE) --seeds 61-70 --check-replay
 	$(SIMULATE) --seeds 1-18 $(ONLY_LASTING)
 	first=$$(date +%s); echo "seeds from $$first"; $(SIMULATE) --seeds $$first-$$((first + 299))
+
+# SEEDS selects others.
+lifetimes: simulator
+	first=$$(date +%s); $(SIMULATE) --lifetime --seeds $(or $(call given,SEEDS),$$first-$$((first + 99)))
 
 planted: simulator
 	"$(TARGET)/simulation/quorate-chaos" planted --seed $(SEED) $(call option,ARGS,)
