@@ -117,7 +117,8 @@ impl DiskFile {
                 return Ok(Err(error));
             }
             let began = Instant::now();
-            if began >= end || stop.load(Ordering::Relaxed) {
+            // Each file gets a step, even if its thread starts late.
+            if number > 0 && began >= end || stop.load(Ordering::Relaxed) {
                 break;
             }
             let step = self.file.write_all_at(block, start as u64).and_then(|()| self.file.sync_data());
@@ -145,12 +146,16 @@ mod tests {
     #[test]
     fn steps_are_counted_and_no_file_is_left() {
         let dir = tempfile::tempdir().unwrap();
-        let time = Duration::from_millis(50);
-        for (step, blocks) in [(5_000, Blocks::Written), (5_000, Blocks::Reserved), (FILE_BYTES / 2, Blocks::Reserved)]
-        {
+        let short = Duration::from_millis(50);
+        for (step, blocks, time) in [
+            (5_000, Blocks::Written, Duration::ZERO),
+            (5_000, Blocks::Written, short),
+            (5_000, Blocks::Reserved, short),
+            (FILE_BYTES / 2, Blocks::Reserved, short),
+        ] {
             let (measured, took) =
                 write_and_sync(dir.path(), 2, (step, blocks), time, &AtomicBool::new(false)).unwrap();
-            assert!(measured.latencies.len() >= 2 && took >= Duration::from_millis(1), "{measured:?} {took:?}");
+            assert!(measured.latencies.len() >= 2 && !took.is_zero(), "{measured:?} {took:?}");
             assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
         }
     }
