@@ -16,6 +16,8 @@ use crate::{modes::Mode, suites::Suite};
 
 /// Tests have deadlines of their own. This one ends a test that hangs or spins.
 const TIMEOUT: Duration = Duration::from_secs(600);
+/// A test that only computes runs at a low priority. On a busy machine, it may get less than a tenth of a core.
+const COMPUTE_TIMEOUT: Duration = Duration::from_secs(1800);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(20);
 /// The number of bytes kept from the end of a test's output.
 const OUTPUT_BYTES_MAX: u64 = 256 * 1024;
@@ -141,20 +143,21 @@ impl Job<'_> {
             command.env("TEST_IN_VIRTUAL_TIME", "1").envs(late.then_some(("SCHEDULER_LATE", "1")));
         }
 
+        let timeout = if self.mode == Mode::Compute { COMPUTE_TIMEOUT } else { TIMEOUT };
         let (mut child, started) = (command.spawn()?, Instant::now());
         // The process is not reaped yet, so that its CPU time can be read.
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-        while waitid(WaitId::Pid(Pid::from_child(&child)), options)?.is_none() && started.elapsed() < TIMEOUT {
+        while waitid(WaitId::Pid(Pid::from_child(&child)), options)?.is_none() && started.elapsed() < timeout {
             thread::sleep((started.elapsed() / 8).clamp(Duration::from_millis(1), POLL_INTERVAL_MAX));
         }
         let (elapsed, cpu_time) = (started.elapsed(), cpu_time(child.id()).unwrap_or_default());
-        if elapsed >= TIMEOUT {
+        if elapsed >= timeout {
             kill_descendants(child.id());
         }
         child.kill()?;
         let (status, output) = (child.wait()?, tail(&mut log)?);
         let failure = match status.success() {
-            false if elapsed >= TIMEOUT => Some(format!("killed after {TIMEOUT:?}")),
+            false if elapsed >= timeout => Some(format!("killed after {timeout:?}")),
             false => Some(status.to_string()),
             true if self.suite.whole_program_arguments.is_some() || output.contains("test result: ok. 1 passed") => {
                 None
