@@ -35,6 +35,12 @@ pub(crate) async fn ask_if_corrupt(
             "the key-value store has lost its rows".to_owned()
         }
         _ if error.is_removal() && rejoiner.has_asked() => "found by an earlier startup".to_owned(),
+        #[cfg(feature = "planted-bugs")]
+        NodeError::Engine(_) | NodeError::Metadata(_)
+            if quorate_planted_bugs::PlantedBug::IoErrorTakenForCorruption.is_planted() =>
+        {
+            error.to_string()
+        }
         _ => return Err(error),
     };
     if healing.rebuild_after.is_none() || !rejoiner.is_possible(data_dir) {

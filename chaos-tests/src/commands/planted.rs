@@ -66,6 +66,8 @@ fn is_seen_by(bug: PlantedBug, clients: &[ClientKind]) -> bool {
 
 /// The number of findings of a run that are shown.
 const NAMED_MAX: usize = 2;
+/// The number of events in a lifetime that searches for a bug.
+const LIFETIME_EVENTS: u32 = 12;
 
 /// Findings that are typical of this bug. One of them is enough.
 fn signs(bug: PlantedBug) -> &'static [&'static str] {
@@ -127,6 +129,11 @@ fn signs(bug: PlantedBug) -> &'static [&'static str] {
         PlantedBug::RebuildDeletesFiles => &["the files of a failed disk were deleted"],
         PlantedBug::RejoinKeepsId => &["the damaged node has a new ID"],
         PlantedBug::NoProbation => &["leadership has returned too early"],
+        PlantedBug::LostNodeRemains => &["the nodes are"],
+        PlantedBug::IoErrorTakenForCorruption => &["startup-errors"],
+        PlantedBug::ExitForRefusedRejoin => &["has exited with"],
+        PlantedBug::RebuildWithoutHeadroom => &["a rebuild has filled"],
+        PlantedBug::RackToleranceUnreported => &["rack_tolerance is false"],
     }
 }
 
@@ -154,6 +161,35 @@ fn lasting(bug: PlantedBug) -> Option<Vec<LastingFault>> {
     })
 }
 
+/// Returns true if only the lifetime of a cluster shows the bug.
+fn needs_lifetime(bug: PlantedBug) -> bool {
+    matches!(
+        bug,
+        PlantedBug::LostNodeRemains
+            | PlantedBug::IoErrorTakenForCorruption
+            | PlantedBug::ExitForRefusedRejoin
+            | PlantedBug::RebuildWithoutHeadroom
+            | PlantedBug::RackToleranceUnreported
+    )
+}
+
+/// Returns the limits of the runs that search for a bug.
+fn limits(bug: PlantedBug, clients: &[ClientKind]) -> Limits {
+    if needs_lifetime(bug) {
+        return Limits { lifetime: Some(LIFETIME_EVENTS), ..Limits::default() };
+    }
+    Limits {
+        seconds: SECONDS,
+        nemeses: nemeses(bug),
+        lasting: lasting(bug),
+        clients: clients.to_vec(),
+        has_transactions: Some(bug.needs_transactions()),
+        has_key_streams: Some(bug.needs_key_streams()),
+        has_archive: Some(bug.needs_archive()),
+        ..Limits::default()
+    }
+}
+
 /// The result of one run.
 #[derive(Serialize)]
 struct Row {
@@ -172,7 +208,10 @@ impl Row {
     fn new(simulator: &Simulator, bug: Option<PlantedBug>, run: &Run) -> Self {
         let is_sign = |finding: &String| bug.is_none_or(|bug| signs(bug).iter().any(|sign| finding.contains(sign)));
         let by: Vec<String> = run.findings().into_iter().filter(is_sign).take(NAMED_MAX).collect();
-        let nemeses: Vec<_> = scenario(run.seed, &simulator.limits).nemeses.iter().map(|kind| kind.name()).collect();
+        let nemeses: Vec<_> = match simulator.limits.lifetime {
+            Some(_) => Vec::new(),
+            None => scenario(run.seed, &simulator.limits).nemeses.iter().map(|kind| kind.name()).collect(),
+        };
         let (bug, seconds) = (bug.map(PlantedBug::name), simulator.limits.seconds);
         Self { bug, seed: run.seed, nemeses: nemeses.join(","), seconds, found: !by.is_empty(), by: by.join(", ") }
     }
@@ -208,19 +247,7 @@ fn search_all(arguments: &Arguments, output: Format) -> io::Result<Vec<Row>> {
         say!("{:<34} {:>5}  FOUND BY", "BUG", "SEED");
     }
     for bug in bugs {
-        let (clients, has_transactions) = (arguments.clients.clone(), Some(bug.needs_transactions()));
-        let (has_key_streams, has_archive) = (Some(bug.needs_key_streams()), Some(bug.needs_archive()));
-        let limits = Limits {
-            seconds: SECONDS,
-            nemeses: nemeses(bug),
-            lasting: lasting(bug),
-            clients,
-            has_transactions,
-            has_key_streams,
-            has_archive,
-            ..Limits::default()
-        };
-        let simulator = simulator(limits, arguments.results.clone())?;
+        let simulator = simulator(limits(bug, &arguments.clients), arguments.results.clone())?;
         let row = search(&simulator, bug, arguments)?;
         let control = (row.found && !arguments.no_controls).then(|| simulator.run(row.seed)).transpose()?;
         for row in [Some(row), control.map(|run| Row::new(&simulator, None, &run))].into_iter().flatten() {

@@ -122,7 +122,8 @@ fn check_files(machine: &Machine, info: &ClusterInfo) -> Result<(), String> {
     let id = machine.id(info)?;
     let log_count =
         1 + info.nodes.iter().filter(|node| node.id == id).map(|node| node.replica_count as usize).sum::<usize>();
-    let is_current = |path: &PathBuf| !machine.set_aside.iter().any(|log| path.starts_with(log));
+    let unused = machine.unused_logs();
+    let is_current = |path: &PathBuf| !unused.iter().any(|log| path.starts_with(log));
     let mut directories = machine.node.replica_directories();
     directories.retain(is_current);
     require(directories.len() == log_count, || format!("{} has {directories:?} for {log_count} logs", machine.name))?;

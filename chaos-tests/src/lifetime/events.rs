@@ -3,13 +3,16 @@
 use std::fmt;
 
 use clap::ValueEnum;
-use quorate::NodeId;
+use quorate::{NodeId, TopicConfig, TopicName};
 
 use super::{
     Lifetime, failed,
     machines::{MACHINES_MIN, RACKS, REBUILD_AFTER_SECONDS},
 };
-use crate::{harness::free_ports, node_faults::NodeFaults};
+use crate::{
+    harness::{create_topic, free_ports},
+    node_faults::NodeFaults,
+};
 
 /// The longest outage. Some end before the rebuild, some during it, and some after it.
 const OUTAGE_SECONDS_MAX: u64 = 2 * REBUILD_AFTER_SECONDS;
@@ -26,10 +29,14 @@ pub enum Event {
     LateVolume,
     /// A node restarts with a corrupt journal
     Corruption,
+    /// The key-value store of a node reports corruption while a topic cannot do without that node
+    CorruptStore,
     /// The power fails, and some disks return errors while the nodes start
     StartupErrors,
     /// Another program fills a disk for a while
     FullDisk,
+    /// A topic grows while a node is down, and the other disks are too small for it
+    Growth,
     /// A rack is down for a while
     RackOutage,
     /// A node restarts at other addresses
@@ -54,8 +61,10 @@ impl Lifetime {
             Event::Corruption if self.machines.all[machine].set_aside.is_empty() => self.corrupt(machine).await,
             Event::LostDisk | Event::Corruption => self.lose_disk(machine).await,
             Event::LateVolume => self.mount_late(machine).await,
+            Event::CorruptStore => self.corrupt_store(machine).await,
             Event::StartupErrors => self.start_with_errors().await,
             Event::FullDisk => self.fill_disk(machine).await,
+            Event::Growth => self.grow_during_outage(machine).await,
             Event::RackOutage => self.lose_rack(machine).await,
             Event::NewAddress => self.change_address(machine).await,
             Event::Rollout => self.roll_out(machine).await,
@@ -109,6 +118,32 @@ impl Lifetime {
         damaged.set_aside = damaged.node.replica_directories();
         damaged.may_exit = true;
         self.replace_node(machine, old).await
+    }
+
+    /// The cluster would refuse a rejoin, so the node must keep running.
+    async fn corrupt_store(&mut self, machine: usize) -> Result<(), String> {
+        let client = self.machines.client().await?;
+        let holders = self.machines.with_replicas_of(&client, self.workload.intolerant_topic()?).await?;
+        let machine = holders[machine % holders.len()];
+        let topic = TopicName::parse("deleted").map_err(|error| error.to_string())?;
+        create_topic(&client, &topic, TopicConfig { partitions: 1, ..TopicConfig::default() }).await?;
+        self.machines.all[machine].node.set_faults(NodeFaults { store_is_corrupt: true, ..NodeFaults::default() })?;
+        self.machines.all[machine].has_failed = true;
+        // The node must apply this, and so write to its store.
+        self.wait("a topic is deleted", async |_, client| match client.delete_topic(&topic).await {
+            Err(error) if client.topics().await.map_err(failed)?.iter().any(|of| of.name == topic) => {
+                Err(failed(error))
+            }
+            _ => Ok(()),
+        })
+        .await?;
+        self.check_degraded().await?;
+        self.pass_time(OUTAGE_SECONDS_MAX).await?;
+        let node = &mut self.machines.all[machine].node;
+        node.kill_9();
+        node.set_faults(NodeFaults::default())?;
+        self.machines.start_node(machine);
+        Ok(())
     }
 
     async fn mount_late(&mut self, machine: usize) -> Result<(), String> {

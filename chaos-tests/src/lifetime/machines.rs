@@ -6,8 +6,10 @@ use std::{
     time::Duration,
 };
 
-use quorate::{Client, ClusterInfo, NodeId, NodeState};
+use quorate::{Client, ClusterInfo, NodeId, NodeState, TopicName};
+use quorate_cluster_config::limits::RESERVE_BYTES_BOUNDS;
 
+use super::failed;
 use crate::{
     harness::{Node, NodeKind, WayIn, free_ports, try_connect},
     proxy::Links,
@@ -17,6 +19,8 @@ pub(super) const RACKS: [&str; 3] = ["a", "b", "c"];
 /// Five replicas survive the loss of a rack only if each has two machines.
 pub(super) const MACHINES_MIN: usize = 6;
 pub(super) const REBUILD_AFTER_SECONDS: u64 = 20;
+/// The smallest reserve, so that little data can fill a disk.
+pub(super) const RESERVE_BYTES: u64 = *RESERVE_BYTES_BOUNDS.start();
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A machine. The ID of its node changes if it loses its data.
@@ -26,6 +30,8 @@ pub(super) struct Machine {
     pub(super) node: Node,
     /// The logs that its node had when it rejoined. Only an operator deletes them, and a simulated disk cannot rename them.
     pub(super) set_aside: Vec<PathBuf>,
+    /// True if its storage has failed for long. Its node then keeps the logs of replicas that were rebuilt elsewhere.
+    pub(super) has_failed: bool,
     /// True if the current event gives its node a reason to exit.
     pub(super) may_exit: bool,
     number: u64,
@@ -37,6 +43,14 @@ impl Machine {
         let here = info.nodes.iter().filter(|node| node.peer_address.to_string() == self.node.peer_address());
         let up = here.filter(|node| node.state == NodeState::Up).map(|node| node.id).max();
         up.ok_or_else(|| format!("no node is up on {}", self.name))
+    }
+
+    /// Returns the logs that its node has left to the operator.
+    pub(super) fn unused_logs(&self) -> Vec<PathBuf> {
+        let log = if self.has_failed { self.node.log() } else { String::new() };
+        let notices = log.lines().filter(|line| line.contains("a replica was set aside"));
+        let announced = notices.filter_map(|line| line.rsplit_once("directory=")).map(|(_, path)| PathBuf::from(path));
+        announced.chain(self.set_aside.iter().cloned()).collect()
     }
 }
 
@@ -70,7 +84,7 @@ impl Machines {
         let name = format!("machine-{number}");
         let ports = free_ports(2);
         let node = self.empty_node(number, rack, &name, (ports[0], ports[1]));
-        self.all.push(Machine { name, rack, node, set_aside: Vec::new(), may_exit: false, number });
+        self.all.push(Machine { name, rack, node, set_aside: Vec::new(), has_failed: false, may_exit: false, number });
         self.all.len() - 1
     }
 
@@ -85,6 +99,7 @@ impl Machines {
             Node::on_links(NodeKind::Simulated, Path::new(directory), ports, WayIn::Standby, (number, &self.links));
         node.settings.push(("QUORATE_RACK".to_owned(), rack.to_owned()));
         node.settings.push(("QUORATE_HEALING__REBUILD_AFTER".to_owned(), format!("{REBUILD_AFTER_SECONDS}s")));
+        node.settings.push(("QUORATE_LOG__RESERVE_BYTES".to_owned(), RESERVE_BYTES.to_string()));
         node
     }
 
@@ -108,6 +123,16 @@ impl Machines {
             machine.node.start();
         }
         Ok(())
+    }
+
+    /// Returns the indexes of the machines that have a replica of a topic. All nodes must be up.
+    pub(super) async fn with_replicas_of(&self, client: &Client, topic: &TopicName) -> Result<Vec<usize>, String> {
+        let info = client.cluster_info().await.map_err(failed)?;
+        let partitions = client.topic(topic).await.map_err(failed)?.partitions;
+        let nodes = Vec::from_iter(partitions.iter().flat_map(|of| &of.replicas).map(|replica| replica.node));
+        let has_replica = |index: &usize| self.all[*index].id(&info).is_ok_and(|id| nodes.contains(&id));
+        let holders = Vec::from_iter((0..self.all.len()).filter(has_replica));
+        if holders.is_empty() { Err(format!("no machine has a replica of {topic}")) } else { Ok(holders) }
     }
 
     /// Connects to any running node.

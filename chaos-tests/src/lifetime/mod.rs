@@ -1,10 +1,12 @@
 //! The lifetime of one simulated cluster: dozens of events in sequence, with checks after each. It finds faults that accumulate, which a
 //! run with a few faults on a new cluster cannot. See `docs/internals/simulation.md`.
 //!
-//! `machines.rs` runs the nodes, `workload.rs` the topics, `events.rs` has what happens to them, and `checks.rs` what must hold afterward.
+//! `machines.rs` runs the nodes, `workload.rs` the topics, `events.rs` and `growth.rs` have what happens to them, and `checks.rs` what must
+//! hold afterward.
 
 mod checks;
 mod events;
+mod growth;
 mod machines;
 mod workload;
 
@@ -88,7 +90,12 @@ impl Lifetime {
 
     /// Lets up to this many seconds pass.
     async fn pass_time(&mut self, seconds_max: u64) -> Result<(), String> {
-        for _ in 0..self.random.below(seconds_max + 1) {
+        let seconds = self.random.below(seconds_max + 1);
+        self.pass_seconds(seconds).await
+    }
+
+    async fn pass_seconds(&mut self, seconds: u64) -> Result<(), String> {
+        for _ in 0..seconds {
             tokio::time::sleep(Duration::from_secs(1)).await;
             self.machines.supervise()?;
         }
@@ -96,6 +103,6 @@ impl Lifetime {
     }
 }
 
-fn failed(error: quorate::Error) -> String {
+fn failed(error: impl std::fmt::Display) -> String {
     error.to_string()
 }

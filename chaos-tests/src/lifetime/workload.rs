@@ -50,6 +50,12 @@ impl Workload {
         Ok(())
     }
 
+    /// Returns a topic that needs each of its nodes.
+    pub(super) fn intolerant_topic(&self) -> Result<&TopicName, String> {
+        let topic = self.topics.iter().find(|topic| topic.replication_factor < TOLERANT_FROM);
+        topic.map(|topic| &topic.name).ok_or_else(|| "all topics tolerate a failure".to_owned())
+    }
+
     /// Deletes the topics that have no majority without a lost node, and returns their replication factors. Healing leaves that decision
     /// to the operator.
     pub(super) async fn delete_topics_of(&mut self, client: &Client, lost: NodeId) -> Result<Vec<u32>, String> {

@@ -138,11 +138,21 @@ pub enum PlantedBug {
     RejoinKeepsId,
     /// See [`what`](Self::what).
     NoProbation,
+    /// See [`what`](Self::what).
+    LostNodeRemains,
+    /// See [`what`](Self::what).
+    IoErrorTakenForCorruption,
+    /// See [`what`](Self::what).
+    ExitForRefusedRejoin,
+    /// See [`what`](Self::what).
+    RebuildWithoutHeadroom,
+    /// See [`what`](Self::what).
+    RackToleranceUnreported,
 }
 
 impl PlantedBug {
     /// All bugs.
-    pub const ALL: [Self; 63] = [
+    pub const ALL: [Self; 68] = [
         Self::AckBeforeSync,
         Self::VoteBeforeSync,
         Self::DedupLostOnFailover,
@@ -206,6 +216,11 @@ impl PlantedBug {
         Self::RebuildDeletesFiles,
         Self::RejoinKeepsId,
         Self::NoProbation,
+        Self::LostNodeRemains,
+        Self::IoErrorTakenForCorruption,
+        Self::ExitForRefusedRejoin,
+        Self::RebuildWithoutHeadroom,
+        Self::RackToleranceUnreported,
     ];
 
     /// The bug's name in [`VARIABLE`].
@@ -275,6 +290,11 @@ impl PlantedBug {
             Self::RebuildDeletesFiles => "rebuild-deletes-files",
             Self::RejoinKeepsId => "rejoin-keeps-id",
             Self::NoProbation => "no-probation",
+            Self::LostNodeRemains => "lost-node-remains",
+            Self::IoErrorTakenForCorruption => "io-error-taken-for-corruption",
+            Self::ExitForRefusedRejoin => "exit-for-refused-rejoin",
+            Self::RebuildWithoutHeadroom => "rebuild-without-headroom",
+            Self::RackToleranceUnreported => "rack-tolerance-unreported",
         }
     }
 
@@ -379,6 +399,11 @@ impl PlantedBug {
             Self::RebuildDeletesFiles => "a node with a failed disk deletes the files of its rebuilt replicas",
             Self::RejoinKeepsId => "a damaged node rejoins under its old ID",
             Self::NoProbation => "a node regains leadership as soon as it recovers",
+            Self::LostNodeRemains => "a lost node remains a member after another has taken its place",
+            Self::IoErrorTakenForCorruption => "a node gives up its ID after an I/O error during startup",
+            Self::ExitForRefusedRejoin => "a node exits for a rejoin that the cluster will refuse",
+            Self::RebuildWithoutHeadroom => "a rebuild leaves no space for the growth of partitions",
+            Self::RackToleranceUnreported => "health does not report that the loss of a rack would stop a topic",
         }
     }
 

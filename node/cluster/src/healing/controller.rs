@@ -81,6 +81,10 @@ fn cause(outlook: &Outlook<'_>, node: NodeId) -> Option<RebuildCause> {
 
 /// Returns true if a node is down, and a working node has taken its peer address.
 fn has_successor(outlook: &Outlook<'_>, old: &NodeRow) -> bool {
+    #[cfg(feature = "planted-bugs")]
+    if quorate_planted_bugs::PlantedBug::LostNodeRemains.is_planted() {
+        return false;
+    }
     let works = |new: &NodeRow| new.leaving.is_none() && outlook.fitness(new.id).stores_records();
     old.leaving.is_none() && outlook.fitness(old.id) == Fitness::Down && outlook.state.at_address_of(old.id).any(works)
 }
@@ -204,6 +208,9 @@ fn plan(
     let trimmed = outlook.partitions_with(|replica| replica.log_start_offset > 0);
     let is_replaced = state.at_address_of(node).any(|new| outlook.is_target(new.id, avoided));
     let may_grow = |partition| !is_replaced && !trimmed.contains(&partition);
+    #[cfg(feature = "planted-bugs")]
+    let may_grow =
+        |partition| may_grow(partition) && !quorate_planted_bugs::PlantedBug::RebuildWithoutHeadroom.is_planted();
     let planned = &with_needed_space(state, planned, &outlook.disks, may_grow);
     let mut room = room(outlook, node, planned);
     #[cfg(feature = "planted-bugs")]

@@ -26,7 +26,10 @@ impl Cluster {
             return;
         }
         let node = member.identity.node;
-        match hold(member, &Outlook::of(self, member, &member.metadata.state()), node) {
+        let held = hold(member, &Outlook::of(self, member, &member.metadata.state()), node);
+        #[cfg(feature = "planted-bugs")]
+        let held = held.filter(|_| !quorate_planted_bugs::PlantedBug::ExitForRefusedRejoin.is_planted());
+        match held {
             // If its metadata replica has stopped, it does not learn that the hold has ended.
             Some(why) => member.set_notice(
                 HELD,

@@ -83,6 +83,10 @@ fn few_replicas(state: &MetadataState) -> Option<String> {
 
 /// With fewer than three racks, no placement survives the loss of each.
 fn rack_tolerance(state: &MetadataState, voters: &[NodeId]) -> Option<String> {
+    #[cfg(feature = "planted-bugs")]
+    if quorate_planted_bugs::PlantedBug::RackToleranceUnreported.is_planted() {
+        return None;
+    }
     let domain = |row: &NodeRow| row.place.rack.clone().ok_or(row.id);
     if state.nodes().filter(|row| row.leaving.is_none()).map(domain).collect::<BTreeSet<_>>().len() < 3 {
         return None;
