@@ -10,7 +10,7 @@ use quorate_node_cluster::{
     Build, Cluster, Healing, PeerServer,
     certificates::Certificates,
     check_seeds,
-    data_dir::{DataDir, Stamps, check_mounted},
+    data_dir::{DataDir, Stamps, check_mounted, verify_journal_is_unused},
     disk_watch::WatchedStore,
     form,
     identity::{Formation, Identity},
@@ -146,6 +146,9 @@ impl Node {
         let identity = Identity::load(&store)?;
         if identity.is_none() && data_dir.has_replicas() {
             return Err(NodeError::IdentityLost { path: config.data_dir });
+        }
+        if identity.is_none() && config.log.journal {
+            verify_journal_is_unused(&*seams.vfs, &config.data_dir)?;
         }
         let archives = seams.archive.open(&config.archive)?;
         let net = dialer(&config, &seams, &data_dir, &store).await?;

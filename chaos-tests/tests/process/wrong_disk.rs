@@ -103,6 +103,10 @@ async fn a_node_does_not_start_with_a_part_that_is_empty_old_or_foreign() {
     for part in ["journal", "replicas", "store"] {
         assert_refused(&mut cluster, &empty, part, "mount").await;
     }
+    // With only the journal, the node must not take a new identity.
+    swap(&data.join("replicas"), &empty.join("replicas"));
+    assert_refused(&mut cluster, &empty, "store", "but store/ is empty").await;
+    swap(&data.join("replicas"), &empty.join("replicas"));
     restart(&mut cluster).await;
     write_and_crash(&mut cluster).await;
     for part in ["journal", "replicas"] {

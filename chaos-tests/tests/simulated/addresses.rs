@@ -6,6 +6,7 @@ use quorate::{TopicConfig, TopicName};
 use quorate_chaos_tests::harness::{Cluster, NodeKind, connect};
 
 use crate::{
+    WITHIN,
     healing::wait_for_condition,
     rolling_restart::{wait_until_caught_up, wait_until_not_caught_up},
 };
@@ -37,6 +38,24 @@ async fn nodes_that_advertise_one_address_make_the_cluster_unhealthy() {
     cluster.nodes[2].start();
     wait_for_condition(&client, "nodes 1, 3 advertise the same client address").await;
     assert!(client.conditions().await.unwrap().iter().any(|condition| condition.unhealthy));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shared_address_is_only_a_notice_if_each_node_has_another_listener() {
+    let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
+    let client = cluster.client().await;
+    cluster.nodes[2].advertise = Some(cluster.nodes[0].client_address());
+    for (node, port) in cluster.nodes.iter_mut().zip(quorate_chaos_tests::harness::free_ports(3)) {
+        node.stop().await;
+        node.settings.push(("QUORATE_LISTENERS".to_owned(), format!("outside=127.0.0.1:{port}")));
+        node.start();
+    }
+    let is_notice = async || {
+        let conditions = client.conditions().await.map_err(|error| error.to_string())?;
+        let is_found = conditions.iter().any(|condition| condition.kind == "shared_address" && !condition.unhealthy);
+        if is_found { Ok(()) } else { Err(format!("{conditions:?}")) }
+    };
+    quorate_chaos_tests::harness::until("the shared address is a notice", WITHIN, is_notice).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -188,6 +188,32 @@ async fn a_node_with_a_corrupt_store_exits_only_for_a_rejoin_that_will_be_grante
     assert_eq!(cluster.nodes[2].exited(WITHIN).await.code(), Some(1));
 }
 
+fn mount_logs_of_node_2(node: &Node) {
+    let logs = node.data_dir.join("replicas");
+    let stamp = node.files().list(&logs).unwrap().into_iter().find(|name| name.ends_with(".stamp")).unwrap();
+    let disk = node.disk().unwrap().vfs();
+    disk.rename(&logs.join(&stamp), &logs.join(stamp.replacen("-3-", "-2-", 1))).unwrap();
+    disk.sync_directory(&logs).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_is_admitted_does_not_set_aside_the_logs_of_another() {
+    let (mut cluster, client, _) = start().await;
+    client.healing(quorate::HealingRequest::Pause(Duration::from_secs(20))).await.unwrap();
+    let node = &mut cluster.nodes[2];
+    restart_with_damage(node);
+    wait_for_condition(&client, "cannot rejoin yet").await;
+    // It exits after its admission, because it cannot set its files aside.
+    node.set_faults(NodeFaults { writes_fail: true, ..NodeFaults::default() }).unwrap();
+    node.exited(WITHIN).await;
+    node.set_faults(NodeFaults::default()).unwrap();
+    mount_logs_of_node_2(node);
+    node.start();
+    assert!(!node.exited(WITHIN).await.success());
+    assert!(node.log_tail().contains("and node 2, but this is node 3"), "{}", node.log_tail());
+    assert!(!node.log().contains("set the corrupt data aside"));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_node_does_not_rejoin_with_the_directory_of_another() {
     if is_real_time() {
@@ -196,12 +222,7 @@ async fn a_damaged_node_does_not_rejoin_with_the_directory_of_another() {
     let (mut cluster, client, _) = start().await;
     let node = &mut cluster.nodes[2];
     node.stop().await;
-    let files = node.files();
-    let logs = node.data_dir.join("replicas");
-    let stamp = files.list(&logs).unwrap().into_iter().find(|name| name.ends_with(".stamp")).unwrap();
-    let disk = node.disk().unwrap().vfs();
-    disk.rename(&logs.join(&stamp), &logs.join(stamp.replacen("-3-", "-2-", 1))).unwrap();
-    disk.sync_directory(&logs).unwrap();
+    mount_logs_of_node_2(node);
     node.set_faults(NodeFaults { store_is_corrupt: true, ..NodeFaults::default() }).unwrap();
     node.start();
     assert!(!node.exited(WITHIN).await.success());

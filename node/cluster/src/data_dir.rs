@@ -22,7 +22,7 @@ use rustix::fs::{FlockOperation, flock};
 pub(crate) use self::stamps::verify_owner;
 pub use self::{
     pins::Pins,
-    stamps::{StampError, Stamps},
+    stamps::{StampError, Stamps, verify_journal_is_unused},
 };
 use crate::advice;
 

@@ -85,17 +85,20 @@ fn majority_at_risk(member: &Member) -> Option<String> {
         return None;
     }
     let voters = Vec::from_iter(member.metadata.raft().members().voters.into_values());
-    let groups = state.placed().into_iter().map(|placed| placed.nodes).chain([voters]);
-    let mut at_risk = groups.filter(|group| has_bare_majority(group, &missing)).flatten();
-    let node = at_risk.find(|node| *node != member.identity.node && missing.contains(node))?;
+    let partitions = state.topics().flat_map(|topic| &topic.partitions);
+    let groups = partitions.map(|replicas| replicas.iter().map(|replica| replica.node));
+    let at_risk = groups.filter(|group| has_bare_majority(group.clone(), &missing)).flatten();
+    let voters_at_risk = if has_bare_majority(voters.iter().copied(), &missing) { voters } else { Vec::new() };
+    let node = at_risk.chain(voters_at_risk).find(|node| *node != member.identity.node && missing.contains(node))?;
     Some(format!(
         "node {node} is down or cannot store records, so stopping another node would cost a majority: repair or remove it first"
     ))
 }
 
 /// Returns true if a group has a majority without the missing nodes, but would lose it with one more.
-fn has_bare_majority(group: &[NodeId], missing: &[NodeId]) -> bool {
-    group.iter().filter(|node| !missing.contains(node)).count() == group.len() / 2 + 1
+fn has_bare_majority(group: impl ExactSizeIterator<Item = NodeId>, missing: &[NodeId]) -> bool {
+    let majority = group.len() / 2 + 1;
+    group.filter(|node| !missing.contains(node)).count() == majority
 }
 
 /// Describes a working node that cannot send entries to this one, if there is any.
@@ -241,7 +244,10 @@ mod tests {
     #[test]
     fn a_missing_node_matters_only_to_a_group_with_a_bare_majority() {
         let is_bare = |size, missing: u64| {
-            has_bare_majority(&Vec::from_iter((1..=size).map(NodeId)), &Vec::from_iter((1..=missing).map(NodeId)))
+            has_bare_majority(
+                Vec::from_iter((1..=size).map(NodeId)).into_iter(),
+                &Vec::from_iter((1..=missing).map(NodeId)),
+            )
         };
         assert!(is_bare(3, 1) && is_bare(4, 1) && is_bare(5, 2));
         assert!(!is_bare(3, 0) && !is_bare(5, 1), "it tolerates another failure");

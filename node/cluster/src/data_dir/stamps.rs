@@ -63,6 +63,10 @@ impl Part {
         (self.name(stamp) == name).then_some(stamp)
     }
 
+    fn refusal(&self, root: &Path, problem: String) -> DataDirError {
+        DataDirError::Io { path: root.join(self.directory), source: io::Error::new(ErrorKind::InvalidData, problem) }
+    }
+
     fn find(&self, vfs: &dyn Vfs, root: &Path) -> Result<Vec<Stamp>, DataDirError> {
         let path = root.join(self.directory);
         match vfs.list(&path) {
@@ -82,11 +86,22 @@ pub(crate) fn verify_owner(vfs: &dyn Vfs, root: &Path, cluster: ClusterId, node:
                 "it belongs to cluster {} and node {}, but this is node {node} of cluster {cluster}: is the right disk mounted?",
                 other.cluster, other.node
             );
-            let source = io::Error::new(ErrorKind::InvalidData, problem);
-            return Err(DataDirError::Io { path: root.join(part.directory), source });
+            return Err(part.refusal(root, problem));
         }
     }
     Ok(())
+}
+
+/// Checks that a node without an identity has no journal. It would get an ID from the cluster, and then be unable to start. Blocks.
+///
+/// # Errors
+/// If the journal has a stamp, or cannot be listed.
+pub fn verify_journal_is_unused(vfs: &dyn Vfs, root: &Path) -> Result<(), DataDirError> {
+    let Some(Stamp { cluster, node, .. }) = OF_JOURNAL.find(vfs, root)?.pop() else { return Ok(()) };
+    let problem = format!(
+        "it belongs to cluster {cluster} and node {node}, but store/ is empty; mount the other disks of that node, or, if they are lost, empty this directory too"
+    );
+    Err(OF_JOURNAL.refusal(root, problem))
 }
 
 /// An error of [`Stamps`].
@@ -181,11 +196,8 @@ impl Stamps {
             found => found.iter().find_map(describe),
         };
         let Some(problem) = problem else { return Ok(()) };
-        let source = io::Error::new(
-            ErrorKind::InvalidData,
-            format!("{problem} (expected the stamp {})", part.name(self.own(highest))),
-        );
-        Err(DataDirError::Io { path: self.root.join(part.directory), source }.into())
+        let problem = format!("{problem} (expected the stamp {})", part.name(self.own(highest)));
+        Err(part.refusal(&self.root, problem).into())
     }
 
     /// Advances the generation of verified directories. A crash at any point leaves stamps that [`verify`](Self::verify) accepts.

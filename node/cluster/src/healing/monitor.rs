@@ -16,7 +16,7 @@ use super::{
     controller::HELD,
     holds, probe,
     rebuilds::PAUSED,
-    verdict::{self, Evidence, STALLED_AFTER, Verdict},
+    verdict::{self, Evidence, FULL_DISK_REPORT_DELAY, STALLED_AFTER, Verdict},
 };
 use crate::{
     Cluster, Member,
@@ -60,7 +60,8 @@ pub(crate) async fn assess_fitness(cluster: Arc<Cluster>, member: Arc<Member>) {
         others.remove(&member.identity.node);
         verdict.update(evidence(&member, &sample, &own, &others), Instant::now());
         (own.fitness, own.cause, own.duration) = (verdict.fitness, verdict.cause.clone(), verdict.since.elapsed());
-        let has_just_filled_up = verdict.has_just_filled_up(Instant::now());
+        let has_just_filled_up =
+            verdict.has_just_filled_up(Instant::now(), member.detector.extended(FULL_DISK_REPORT_DELAY));
         member.healing.has_just_filled_up.store(has_just_filled_up, Relaxed);
         // Behind a firewall, it may keep the metadata leadership, although no request reaches it.
         let is_unreachable = own.fitness == Fitness::Partitioned && is_behind_firewall(&member);

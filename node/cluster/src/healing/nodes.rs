@@ -53,13 +53,14 @@ impl Member {
 
     /// Returns false if no other working node has caught up since its start. One that cannot be asked may have.
     pub async fn has_peer_that_caught_up(&self) -> bool {
+        let limit = self.detector.extended(CAUGHT_UP_TIMEOUT);
         let ask = async |node| {
             let client = self.rpc.get(node).await.ok().filter(|client| client.version >= CAUGHT_UP_SINCE)?;
-            client.has_caught_up(within(CAUGHT_UP_TIMEOUT)).await.ok()
+            client.has_caught_up(within(limit)).await.ok()
         };
         let mut peers = self.directory.nodes();
         peers.retain(|node| *node != self.identity.node && self.fitness_of(*node) < Fitness::Stalled);
-        let responses = join_all(peers.into_iter().map(|node| timeout(CAUGHT_UP_TIMEOUT, ask(node)))).await;
+        let responses = join_all(peers.into_iter().map(|node| timeout(limit, ask(node)))).await;
         responses.into_iter().any(|response| response != Ok(Some(false)))
     }
 

@@ -250,7 +250,7 @@ fn a_disk_that_fills_again_and_again_has_only_just_filled_up_once() {
     let mut update = |seconds: u32, is_full: bool| {
         let now = start + seconds * SECOND;
         verdict.update(is_full.then(|| (Fitness::Full, String::new())).into_iter().collect(), now);
-        verdict.has_just_filled_up(now)
+        verdict.has_just_filled_up(now, 3 * SECOND)
     };
     assert!(update(1, true) && update(2, true));
     assert!(!update(3, false) && !update(4, true));

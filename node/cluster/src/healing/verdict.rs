@@ -17,7 +17,7 @@ const SLOW_SYNC: Duration = Duration::from_millis(250);
 const PROBATION: Duration = Duration::from_secs(30);
 const PROBATION_MAX: Duration = Duration::from_secs(15 * 60);
 /// The time that a node needs to notice its full disk, and the others to learn of it.
-const FULL_DISK_REPORT_DELAY: Duration = Duration::from_secs(3);
+pub(super) const FULL_DISK_REPORT_DELAY: Duration = Duration::from_secs(3);
 
 /// The current signs of faults, each with its description.
 pub(super) type Evidence = BTreeMap<Fitness, String>;
@@ -87,8 +87,8 @@ impl Verdict {
     }
 
     /// Returns true if the disk is full, but the other nodes may not have reported yet that theirs are too.
-    pub(super) fn has_just_filled_up(&self, now: Instant) -> bool {
-        self.fitness == Fitness::Full && self.filled_at.is_some_and(|at| now < at + FULL_DISK_REPORT_DELAY)
+    pub(super) fn has_just_filled_up(&self, now: Instant, report_delay: Duration) -> bool {
+        self.fitness == Fitness::Full && self.filled_at.is_some_and(|at| now < at + report_delay)
     }
 }
 

@@ -81,14 +81,15 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
         let Some(us) = state.node(member.identity.node) else { continue };
         // A node whose storage does not work cannot wait for transfers: see `healing/monitor.rs`.
         let is_unfit = (Fitness::NoArchive..=Fitness::Full).contains(&member.healing.fitness());
-        if member.healing.has_just_filled_up.load(Relaxed) {
+        let is_retiring = us.drained || us.leaving.is_some();
+        if !is_retiring && member.healing.has_just_filled_up.load(Relaxed) {
             continue;
         }
         #[cfg(feature = "planted-bugs")]
         if is_unfit && quorate_planted_bugs::PlantedBug::UnfitLeaderStays.is_planted() {
             continue;
         }
-        let to_lead_nothing = us.drained || us.leaving.is_some() || is_unfit;
+        let to_lead_nothing = is_retiring || is_unfit;
         if !us.drained {
             member.task_conditions.set(STILL_LEADS, None);
         }
