@@ -1,5 +1,7 @@
 //! Admin operations on the cluster and its topics.
 
+mod addresses;
+
 use std::time::{Duration, Instant};
 
 use quorate_cluster_config::{Address, NodeId, PartitionId, PartitionIndex, ProducerId, TopicName};

@@ -42,7 +42,7 @@ struct Slot {
 }
 
 /// A connection to the client's own cluster.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Verified {
     connection: Connection,
     /// `None` if the connection stands for any node at its address.
@@ -50,9 +50,9 @@ struct Verified {
 }
 
 impl Slot {
-    fn find(&self, node: Option<NodeId>) -> Option<Connection> {
+    fn find(&self, node: Option<NodeId>) -> Option<Verified> {
         let fits = |open: &&Verified| open.node.zip(node).is_none_or(|(found, expected)| found == expected);
-        self.connections.iter().find(fits).map(|open| open.connection.clone())
+        self.connections.iter().find(fits).cloned()
     }
 }
 
@@ -81,7 +81,15 @@ impl Pool {
         node: Option<NodeId>,
         deadline: Instant,
     ) -> Result<Connection, CallFailure> {
-        self.get_from(&self.slots, address, node, deadline).await
+        Ok(self.get_from(&self.slots, address, node, deadline).await?.connection)
+    }
+
+    /// Returns the node that an address leads to, or `None` if this client does not connect by address.
+    pub(crate) async fn node_at(&self, address: &Address, deadline: Instant) -> Result<Option<NodeId>, CallFailure> {
+        if self.connector.socket.is_some() {
+            return Ok(None);
+        }
+        Ok(self.get_from(&self.slots, address, None, deadline).await?.node)
     }
 
     /// A connection that carries no records. Falls back to the first one, because a quota may allow no other.
@@ -93,7 +101,9 @@ impl Pool {
     ) -> Result<Connection, CallFailure> {
         let first = self.get(address, Some(node), deadline).await?;
         let second = self.get_from(&self.second_slots, address, Some(node), deadline).await;
-        second.or_else(|failure| if Instant::now() < deadline { Ok(first) } else { Err(failure) })
+        second
+            .map(|open| open.connection)
+            .or_else(|failure| if Instant::now() < deadline { Ok(first) } else { Err(failure) })
     }
 
     async fn get_from(
@@ -102,25 +112,25 @@ impl Pool {
         address: &Address,
         node: Option<NodeId>,
         deadline: Instant,
-    ) -> Result<Connection, CallFailure> {
+    ) -> Result<Verified, CallFailure> {
         let slot = Arc::clone(slots.lock().entry(address.clone()).or_default());
         let Ok(mut slot) = tokio::time::timeout_at(deadline.into(), slot.lock()).await else {
             let target = self.connector.describe(address);
             return Err(CallFailure::Unreachable(format!("cannot connect to {target}: timed out")));
         };
         slot.connections.retain(|open| open.connection.is_usable());
-        if let Some(connection) = slot.find(node) {
-            return Ok(connection);
+        if let Some(open) = slot.find(node) {
+            return Ok(open);
         }
         if let Some(refusal) = slot.refusal.as_ref().filter(|refusal| refusal.until > Instant::now()) {
             return Err(refusal.failure.clone());
         }
         // Boxed, to keep the future of each request small.
         match Box::pin(self.add(&mut slot, address, node, deadline)).await {
-            Ok(connection) => {
+            Ok(open) => {
                 slot.backoff.reset();
                 slot.refusal = None;
-                Ok(connection)
+                Ok(open)
             }
             Err(failure) => {
                 let pause = slot.backoff.next();
@@ -137,13 +147,14 @@ impl Pool {
         address: &Address,
         node: Option<NodeId>,
         deadline: Instant,
-    ) -> Result<Connection, CallFailure> {
+    ) -> Result<Verified, CallFailure> {
         self.connector.resolve(address, self.created, deadline).await?;
         let attempt = ConnectAttempt::begin(address);
         let connection = Connection::open(address, &self.connector, deadline).await?;
         let found = self.verify(&connection, address, deadline).await?;
+        let open = Verified { connection, node: found };
         if slot.find(found).is_none() {
-            slot.connections.push(Verified { connection: connection.clone(), node: found });
+            slot.connections.push(open.clone());
         }
         if let Some((found, expected)) = found.zip(node).filter(|(found, expected)| found != expected) {
             return Err(CallFailure::Unreachable(format!(
@@ -151,7 +162,7 @@ impl Pool {
             )));
         }
         attempt.succeed();
-        Ok(connection)
+        Ok(open)
     }
 
     /// Checks the cluster, and returns the node.

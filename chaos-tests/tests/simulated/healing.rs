@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use quorate::{Client, NodeId, NodeState, TopicConfig, TopicName};
+use quorate::{Client, Departure, NodeId, NodeState, TopicConfig, TopicName};
 use quorate_chaos_tests::harness::{
-    Cluster, Node, NodeKind, Writers, assert_exactly_once, connect, create_topic, until, wait_until_healthy,
+    Cluster, Node, NodeKind, WayIn, Writers, assert_exactly_once, connect, create_topic, until, wait_until_healthy,
 };
 use quorate_chaos_tests::{
     node_faults::NodeFaults,
@@ -159,6 +159,17 @@ async fn a_node_at_the_address_of_another_gets_no_sole_replica() {
     create_topic(&client, &"later".parse().unwrap(), config).await.unwrap();
     let nodes = client.cluster_info().await.unwrap().nodes;
     assert_eq!(Vec::from_iter(nodes.iter().map(|node| node.replica_count)), [6, 6, 2, 1]);
+
+    cluster.start_another(WayIn::Join(cluster.nodes[0].peer_address()));
+    wait_for_state(&client, 5, NodeState::Up).await;
+    client.remove_node(NodeId(2), Some(Departure::Serving)).await.unwrap();
+    let replica_counts = async || {
+        let nodes = client.cluster_info().await.map_err(|error| error.to_string())?.nodes;
+        let counts = Vec::from_iter(nodes.iter().map(|node| (node.id.0, node.replica_count)));
+        if counts.iter().any(|(node, _)| *node == 2) { Err(format!("{counts:?}")) } else { Ok(counts) }
+    };
+    let counts = until("node 2 is removed", WITHIN, replica_counts).await;
+    assert!(counts.contains(&(4, 1)), "{counts:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

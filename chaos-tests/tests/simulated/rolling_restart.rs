@@ -1,6 +1,7 @@
 //! A rolling restart of all nodes under load causes no client errors, and the readiness probe says when it may continue.
 
 use quorate_chaos_tests::harness::{Cluster, Node, NodeKind, Reader, assert_exactly_once, until, wait_until_healthy};
+use quorate_chaos_tests::node_faults::NodeFaults;
 
 const PARTITIONS: u32 = 6;
 
@@ -33,6 +34,19 @@ pub(crate) async fn wait_until_not_caught_up(node: &Node, reason: &str) {
         other => Err(format!("{other:?}")),
     };
     until(reason, crate::WITHIN, fails).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rollout_does_not_continue_after_a_node_whose_disk_is_full() {
+    let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
+    wait_until_caught_up(&cluster.nodes[1]).await;
+    let node = &mut cluster.nodes[2];
+    node.stop().await;
+    node.set_faults(NodeFaults { full: true, ..NodeFaults::default() }).unwrap();
+    node.start();
+    wait_until_not_caught_up(node, "node 3 is down or cannot store records").await;
+    node.set_faults(NodeFaults::default()).unwrap();
+    wait_until_caught_up(node).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -14,11 +14,9 @@ use std::{
 
 use futures::future::join_all;
 use quorate_cluster_config::{Address, ClusterId, NodeConfig};
+use quorate_protocol::resolve;
 use quorate_raft::BoxFuture;
-use tokio::{
-    net::lookup_host,
-    time::{Instant, timeout},
-};
+use tokio::time::Instant;
 
 use crate::{
     Cluster,
@@ -29,6 +27,7 @@ use crate::{
 /// The bits of the cluster ID that hold the marker. They are in the middle, so that both halves stay random.
 const MARKER_MASK: u128 = 0xffff_ffff_ffff << 40;
 const MARKER: u128 = 0x1918_4193_6598 << 40;
+/// The time for which a lookup may delay other connections. A slower one has its result ready for the next.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time for which the resolved addresses of the nodes are cached.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(5);
@@ -132,8 +131,8 @@ async fn node_addresses(cluster: &Cluster) -> Vec<IpAddr> {
     if let Some(member) = cluster.member() {
         known.extend(member.directory.nodes().into_iter().filter_map(|node| member.directory.get(node)));
     }
-    let lookups = known.iter().map(|address| timeout(LOOKUP_TIMEOUT, lookup_host((address.host(), address.port()))));
-    join_all(lookups).await.into_iter().flatten().flatten().flatten().map(|found| found.ip().to_canonical()).collect()
+    let lookups = known.iter().map(|address| resolve(address, LOOKUP_TIMEOUT));
+    join_all(lookups).await.into_iter().flatten().flatten().map(|found| found.ip().to_canonical()).collect()
 }
 
 #[cfg(test)]

@@ -77,7 +77,7 @@ pub(super) async fn missing(member: &Member) -> Option<String> {
     }
 }
 
-/// Describes another node without which the next restart would cost the metadata or a partition its majority, if there is any.
+/// Describes a node without which the next restart would cost the metadata or a partition its majority, if there is any.
 fn majority_at_risk(member: &Member) -> Option<String> {
     let state = member.metadata.state();
     let missing = Vec::from_iter(state.nodes().map(|row| row.id).filter(|node| !member.stores_records(*node)));
@@ -89,7 +89,7 @@ fn majority_at_risk(member: &Member) -> Option<String> {
     let groups = partitions.map(|replicas| replicas.iter().map(|replica| replica.node));
     let at_risk = groups.filter(|group| has_bare_majority(group.clone(), &missing)).flatten();
     let voters_at_risk = if has_bare_majority(voters.iter().copied(), &missing) { voters } else { Vec::new() };
-    let node = at_risk.chain(voters_at_risk).find(|node| *node != member.identity.node && missing.contains(node))?;
+    let node = at_risk.chain(voters_at_risk).find(|node| missing.contains(node))?;
     Some(format!(
         "node {node} is down or cannot store records, so stopping another node would cost a majority: repair or remove it first"
     ))

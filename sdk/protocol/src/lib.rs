@@ -76,7 +76,7 @@ pub use key_streams::{ConditionalProduce, KEY_STREAMS_SINCE, KeyIndexInfo, KeyRe
 pub use login::{LOGIN_HASH, connect_client_as, receive_login_message, send_login_message};
 pub use membership::{AddNodeRequest, Departure, RemoveNodeRequest};
 pub use moves::{LeavingInfo, MoveInfo, MoveState, TasksResponse};
-pub use names::{ConnectAttempt, LOOKUP_TIMEOUT, await_addresses};
+pub use names::{ConnectAttempt, LOOKUP_TIMEOUT, await_addresses, resolve};
 pub use pace::Pace;
 pub use payload::{Carrier, Payload};
 pub use produce::{APPEND_TIMES_SINCE, ProduceRequest, ProduceResponse, ReleaseRequest};

@@ -132,8 +132,12 @@ impl Name {
     }
 }
 
-/// Returns the IP addresses of a host, in the order in which to try them.
-pub(crate) async fn resolve(address: &Address, limit: Duration) -> io::Result<Vec<SocketAddr>> {
+/// Returns the IP addresses of a host, in the order in which to try them. While the resolver is slow or down, they are the last ones
+/// that it has returned.
+///
+/// # Errors
+/// If none are known, and the lookup fails or does not finish within `limit`. It then continues in the background.
+pub async fn resolve(address: &Address, limit: Duration) -> io::Result<Vec<SocketAddr>> {
     let look_up = lookup_of(address);
     match Name::of(address) {
         Some(name) => name.resolve(None, limit, look_up).await,

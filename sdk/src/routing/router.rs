@@ -98,6 +98,10 @@ impl Router {
         &self.coordinators
     }
 
+    pub(crate) fn pool(&self) -> &Pool {
+        &self.pool
+    }
+
     pub(crate) fn topology(&self) -> RwLockReadGuard<'_, Topology> {
         self.topology.read()
     }

@@ -7,7 +7,8 @@ use utoipa::ToSchema;
 use crate::count;
 
 /// Condition kinds under which a node rejects writes. The summary must then not report all partitions as writable.
-const BLOCKS_WRITES: [&str; 7] = [
+const BLOCKS_WRITES: [&str; 8] = [
+    "wrong_address",
     "shared_address",
     "disk_full",
     "disk_stalled",

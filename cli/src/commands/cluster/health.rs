@@ -42,7 +42,8 @@ pub(crate) struct HealthArgs {
 /// Fetches the health of the cluster.
 pub(crate) async fn ask(context: &Context, client: &Client) -> Result<Health, Failure> {
     let info = context.within("fetching cluster information", client.cluster_info()).await?;
-    let conditions = context.within("fetching node conditions", client.conditions()).await?;
+    let mut conditions = context.within("fetching node conditions", client.conditions()).await?;
+    conditions.extend(client.address_conditions(&info).await);
     Ok(Health::new(&info, conditions))
 }
 

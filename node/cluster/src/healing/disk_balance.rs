@@ -12,6 +12,7 @@ use quorate_metadata::{MetadataCommand, Placed, USAGE_MAX_PERCENT, plan_disk_bal
 
 use super::{
     controller::{Decision, Inputs},
+    disks::Disk,
     holds::Outlook,
 };
 use crate::{health::fitness::Action, peers::Fitness};
@@ -40,12 +41,7 @@ impl DiskBalance {
         let mut decision = Decision::default();
         let waited_before = std::mem::take(&mut self.filling_for);
         for (&node, disk) in &outlook.disks {
-            let Some(usage) = disk.usage().filter(|usage| *usage > USAGE_MAX_PERCENT) else { continue };
-            let is_emptied_anyway = state.healing().rebuilds.contains_key(&node)
-                || state.node(node).is_none_or(|row| row.leaving.is_some());
-            if is_emptied_anyway {
-                continue;
-            }
+            let Some(usage) = usage_to_reduce(outlook, node, *disk, rebuild_after) else { continue };
             let is_moving = state.moves().any(|row| row.drop.is_some_and(|drop| drop.node == node));
             let hold = outlook.maintenance(node).or_else(|| outlook.transition());
             let mut waited = waited_before.get(&node).copied().unwrap_or_default() + elapsed;
@@ -68,6 +64,21 @@ impl DiskBalance {
             decision.actions.push(Action { node, kind: None, message });
         }
         decision
+    }
+}
+
+/// Returns the usage of a disk that is filling up, in percent, unless something else empties it.
+fn usage_to_reduce(outlook: &Outlook<'_>, node: NodeId, disk: Disk, rebuild_after: Duration) -> Option<u64> {
+    outlook.state.node(node).filter(|row| row.leaving.is_none())?;
+    let full = outlook.vitals.get(&node).filter(|vitals| vitals.fitness == Fitness::Full);
+    // A rebuild leaves behind the partitions that have no majority without the node. A full node can still hand them over.
+    if full.is_none() && outlook.state.healing().rebuilds.contains_key(&node) {
+        return None;
+    }
+    match disk.usage() {
+        Some(usage) => (usage > USAGE_MAX_PERCENT).then_some(usage),
+        // Other files have filled it. They may soon be deleted, so the rebuild with its longer delay comes first.
+        None => (disk.stored > 0 && full?.duration >= rebuild_after).then_some(100),
     }
 }
 

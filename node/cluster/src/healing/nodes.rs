@@ -48,7 +48,8 @@ impl Member {
 
     /// Returns true if a node is up, and its disk works and has room.
     pub fn stores_records(&self, node: NodeId) -> bool {
-        self.fitness_of(node).stores_records()
+        // After a start, the first assessment may precede the first measurement of the free space.
+        self.fitness_of(node).stores_records() && !(node == self.identity.node && self.space.is_low())
     }
 
     /// Returns false if no other working node has caught up since its start. One that cannot be asked may have.

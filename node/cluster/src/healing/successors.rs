@@ -22,10 +22,11 @@ impl Cluster {
     /// Stops this node after it has found corruption that only a rejoin repairs. It cannot start again under its ID, so it keeps
     /// running while the cluster depends on it, or would refuse the rejoin.
     pub(crate) fn stop_to_rejoin(&self, member: &Member, error: &impl std::fmt::Display) {
-        if !member.healing.is_withdrawn() {
+        let node = member.identity.node;
+        let is_leaving = member.metadata.state().node(node).is_some_and(|row| row.leaving.is_some());
+        if !member.healing.is_withdrawn() || is_leaving {
             return;
         }
-        let node = member.identity.node;
         let held = hold(member, &Outlook::of(self, member, &member.metadata.state()), node);
         #[cfg(feature = "planted-bugs")]
         let held = held.filter(|_| !quorate_planted_bugs::PlantedBug::ExitForRefusedRejoin.is_planted());

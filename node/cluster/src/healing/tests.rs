@@ -33,6 +33,8 @@ struct Cluster {
     vitals: BTreeMap<NodeId, Vitals>,
     has_mixed_builds: bool,
     partition_bytes: u64,
+    /// The nodes whose disks would be full even without their replicas.
+    without_capacity: Vec<u64>,
     statuses: Vec<Arc<NodeStatus>>,
     controller: Controller,
     disk_balance: DiskBalance,
@@ -90,7 +92,8 @@ impl Cluster {
             let disk = |(node, vitals): (&NodeId, &Vitals)| {
                 let placed = self.state.placed();
                 let stored = self.partition_bytes * placed.iter().filter(|of| of.nodes.contains(node)).count() as u64;
-                (*node, Disk { stored, capacity: stored + vitals.room_bytes })
+                let capacity = if self.without_capacity.contains(&node.0) { 0 } else { stored + vitals.room_bytes };
+                (*node, Disk { stored, capacity })
             };
             let outlook = Outlook {
                 disks: self.vitals.iter().filter(|(_, vitals)| vitals.fitness != Fitness::Down).map(disk).collect(),

@@ -85,3 +85,17 @@ fn no_replica_leaves_a_filling_disk_if_it_is_damaged_or_the_target_may_lack_its_
         assert_eq!(cluster.run(70), moved, "{address}, {failure:?}");
     }
 }
+
+#[test]
+fn replicas_leave_disks_that_other_files_have_filled_if_no_rebuild_moves_them() {
+    // A rebuild cannot move a sole replica, and does not begin for two nodes.
+    for (replication_factor, full) in [(1, vec![1]), (3, vec![1, 2])] {
+        let mut cluster = Cluster { without_capacity: full.clone(), ..Cluster::new(5, replication_factor) };
+        let mut moves_after = |seconds: u32| {
+            full.iter().for_each(|node| cluster.set(*node, Fitness::Full).duration = seconds * SECOND);
+            cluster.run(70)
+        };
+        assert_eq!(moves_after(99), 0, "the files may soon be deleted");
+        assert_ne!(moves_after(100), 0, "{replication_factor} replicas");
+    }
+}
