@@ -41,6 +41,8 @@ pub(crate) struct Engine {
     partitions: BTreeMap<PartitionId, Assigned>,
     /// The number of the task started last. Chunks from an earlier task of the same partition are out of date.
     generation: u64,
+    /// Selects the followers that this consumer asks first.
+    replica_seed: usize,
     in_flight: Arc<Semaphore>,
     sender: mpsc::Sender<Fetched>,
     fetched: mpsc::Receiver<Fetched>,
@@ -117,6 +119,7 @@ impl Engine {
             settings,
             partitions,
             generation: 0,
+            replica_seed: ReplicaChoice::next_seed(),
             in_flight,
             sender,
             fetched,
@@ -423,7 +426,9 @@ impl Engine {
                 unknown_since: None,
                 choice: match (settings.node, settings.serve_from) {
                     (Some(node), _) => Some(ReplicaChoice::only(node)),
-                    (None, ServeFrom::AnyReplica) => Some(ReplicaChoice::new()),
+                    (None, ServeFrom::AnyReplica) => {
+                        Some(ReplicaChoice::with_seed(self.replica_seed.wrapping_add(partition.index as usize)))
+                    }
                     (None, ServeFrom::Leader) => None,
                 },
                 is_at_end: true,

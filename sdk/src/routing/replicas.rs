@@ -1,8 +1,14 @@
 //! Replica selection for consumers that may read from any replica.
 //!
-//! A pure state machine: it has no network, and callers pass the time.
+//! It has no network, and callers pass the time.
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::{
+        LazyLock,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::{Duration, Instant},
+};
 
 use quorate_cluster_config::NodeId;
 
@@ -37,11 +43,13 @@ struct Avoided {
 }
 
 impl ReplicaChoice {
-    pub(crate) fn new() -> Self {
-        Self::with_seed(rand::random_range(0..=usize::MAX / 2))
+    /// Returns the seed of a new consumer. Those of one process take turns, beginning with a random follower.
+    pub(crate) fn next_seed() -> usize {
+        static NEXT: LazyLock<AtomicUsize> = LazyLock::new(|| AtomicUsize::new(rand::random::<u16>().into()));
+        NEXT.fetch_add(1, Ordering::Relaxed)
     }
 
-    fn with_seed(seed: usize) -> Self {
+    pub(crate) fn with_seed(seed: usize) -> Self {
         Self { seed, only: None, avoided: Vec::new(), current: None }
     }
 
@@ -137,8 +145,8 @@ mod tests {
         let now = Instant::now();
         let picked: Vec<_> = (0..4).map(|seed| pick(&mut ReplicaChoice::with_seed(seed), now)).collect();
         assert_eq!(picked, [2, 3, 2, 3]);
-        let random: BTreeSet<_> = (0..64).map(|_| pick(&mut ReplicaChoice::new(), now)).collect();
-        assert_eq!(random, BTreeSet::from([2, 3]));
+        let next = |_| pick(&mut ReplicaChoice::with_seed(ReplicaChoice::next_seed()), now);
+        assert_eq!((0..64).map(next).collect::<BTreeSet<_>>(), BTreeSet::from([2, 3]));
     }
 
     #[test]
