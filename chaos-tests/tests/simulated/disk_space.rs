@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::{Client, Compression, NodeId, ProducerRecord, Record, TopicName};
+use quorate::{Client, Compression, HealingRequest, NodeId, ProducerRecord, Record, TopicName};
 use quorate_chaos_tests::harness::{Cluster, Node, NodeKind, WayIn, Writers, consume_all, until};
 use quorate_cluster_config::limits::RESERVE_BYTES_DEFAULT;
 use quorate_faulty_vfs::{Fault, Filter, OperationKind};
@@ -70,13 +70,29 @@ async fn a_new_node_relieves_full_ones_even_without_healing() {
 /// On a copy-on-write file system, even the blocks that a file has need space to be written.
 #[tokio::test(flavor = "multi_thread")]
 async fn records_are_readable_although_no_write_finds_space() {
+    fill_all_disks_and_read(false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_are_readable_although_a_change_of_the_metadata_finds_no_space() {
+    fill_all_disks_and_read(true).await;
+}
+
+async fn fill_all_disks_and_read(changes_metadata: bool) {
     let cluster = Cluster::start(NodeKind::Simulated, 3).await;
     let client = cluster.client().await;
     let topic = cluster.create_topic(&client, "orders", 6).await;
+    cluster.wait_until_replicas_agree(&client, &topic).await;
     let producer = client.producer(&topic).build().await.unwrap();
     let record = Record::new("not marked as durable yet", 1_700_000_000_000);
     producer.send(ProducerRecord { partition: Some(0), record }).await.unwrap().await.unwrap();
-    for node in &cluster.nodes {
+    if changes_metadata {
+        // The failed write is then the first sign of a full disk, before the next measurement of the free space.
+        cluster.nodes[1].disk().unwrap().inject(Filter::on(OperationKind::Write), Fault::Full);
+        client.healing(HealingRequest::Pause(WITHIN)).await.unwrap();
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    for node in cluster.nodes.iter().cycle().skip(2).take(3) {
         leave_free(node, 0);
         node.disk().unwrap().inject(Filter::on(OperationKind::Write), Fault::Full);
         // The first node reports its disk before the others.

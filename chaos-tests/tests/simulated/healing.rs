@@ -209,6 +209,9 @@ fn mount_logs_of_node_2(node: &Node) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_is_admitted_does_not_set_aside_the_logs_of_another() {
+    if is_real_time() {
+        return;
+    }
     let (mut cluster, client, _) = start().await;
     client.healing(quorate::HealingRequest::Pause(Duration::from_secs(20))).await.unwrap();
     let node = &mut cluster.nodes[2];

@@ -99,7 +99,9 @@ fn evidence(member: &Member, sample: &Sample, own: &Vitals, others: &BTreeMap<No
     let stalled = sample.oldest.as_ref().filter(|(_, age)| INTERVAL * *age >= STALLED_AFTER).map(|(operation, _)| {
         format!("its disk hangs: a call to {} {} has not returned", operation.name, operation.path.display())
     });
-    let is_full = member.space.is_low() || member.space.without_room() > 0 || shortage == Some(Shortage::Room);
+    let has_found_no_room =
+        metadata.storage_full || member.space.without_room() > 0 || shortage == Some(Shortage::Room);
+    let is_full = member.space.is_low() || has_found_no_room;
     let cut =
         member.detector.cut_off_from().map(|node| format!("it cannot reach node {node}, although other nodes can"));
     let one_way = || "connections between it and most other nodes can be opened in one direction only".to_owned();
