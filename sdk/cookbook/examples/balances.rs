@@ -7,7 +7,8 @@ use quorate_cookbook::balances::{Idempotent, Naive, payments_add_up};
 use quorate_testing::simulation::Simulation;
 
 fn main() -> ExitCode {
-    let simulation = Simulation::new().seeds(1..=5);
+    // About one seed in four shows the bug, and each change of the code selects others.
+    let simulation = Simulation::new().seeds(1..=20);
     let result = match std::env::args().nth(1).as_deref() {
         None => simulation.run(payments_add_up::<Naive>),
         Some("--idempotent") => simulation.run(payments_add_up::<Idempotent>),
