@@ -1,6 +1,7 @@
 //! One tarpc connection to one node.
 
 use std::{
+    collections::HashMap,
     io::ErrorKind,
     ops::Deref,
     pin::pin,
@@ -11,8 +12,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use quorate_cluster_config::{
-    Address, TransactionalId,
+    Address, TopicId, TransactionalId,
     limits::{CLIENT_FRAME_BYTES_MAX, REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX},
 };
 use quorate_protocol::{
@@ -24,7 +26,7 @@ use tarpc::{
     client::{self, RpcError},
     context::Context,
 };
-use tokio::time::timeout_at;
+use tokio::{sync::OnceCell, time::timeout_at};
 
 use crate::{
     connector::Connector,
@@ -59,6 +61,11 @@ impl CallFailure {
             Self::Unreachable(_) => false,
             Self::Unknown(_) => true,
         }
+    }
+
+    /// Converts the failure of a check that precedes the caller's request, which was therefore not sent.
+    pub(crate) fn before_sending(self) -> Self {
+        if self.may_have_effects() { Self::Unreachable(self.reason().to_owned()) } else { self }
     }
 
     pub(crate) fn code(&self) -> Option<ErrorCode> {
@@ -140,6 +147,8 @@ pub(crate) struct Connection {
     health: Arc<Health>,
     /// Started by the first fetch that is parked.
     parking: Arc<OnceLock<Parking>>,
+    /// At most one for each topic that the client knew when it connected.
+    confirmations: Arc<Mutex<HashMap<TopicId, Arc<OnceCell<()>>>>>,
 }
 
 #[derive(Debug)]
@@ -174,7 +183,7 @@ impl Connection {
             }
         });
         let api = NodeApi { calls: new.client, version };
-        Ok(Self { address: address.clone(), api, health, parking: Arc::default() })
+        Ok(Self { address: address.clone(), api, health, parking: Arc::default(), confirmations: Arc::default() })
     }
 
     /// Asks which node this is. A failure means that no request of the caller was sent.
@@ -185,10 +194,20 @@ impl Connection {
                 _ => Ok(api.cluster_info(context).await?.map(NodeIdentity::from)),
             }
         };
-        self.call(deadline, ask).await.map_err(|failure| match failure.may_have_effects() {
-            true => CallFailure::Unreachable(failure.reason().to_owned()),
-            false => failure,
-        })
+        self.call(deadline, ask).await.map_err(CallFailure::before_sending)
+    }
+
+    pub(crate) fn address(&self) -> &Address {
+        &self.address
+    }
+
+    pub(crate) fn opened(&self) -> Instant {
+        self.health.opened
+    }
+
+    /// Returns the cell that is set once the node has confirmed the name of a topic.
+    pub(crate) fn confirmation(&self, topic: TopicId) -> Arc<OnceCell<()>> {
+        Arc::clone(self.confirmations.lock().entry(topic).or_default())
     }
 
     /// Returns true if calls on it can still succeed.
@@ -295,7 +314,7 @@ impl Connection {
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
-    use quorate_cluster_config::{NodeId, TopicId};
+    use quorate_cluster_config::NodeId;
     use quorate_protocol::{Condition, ProduceRequest, QuorateApiRequest, QuorateApiResponse, VERSION_MAX};
 
     use super::*;

@@ -3,7 +3,10 @@
 //! Responses from different nodes arrive in any order, and some are stale. The highest leader epoch determines a
 //! partition's leader, and the highest metadata index determines the list of nodes, so the merge order does not matter.
 
-use std::collections::{BTreeMap, HashMap};
+use std::{
+    collections::{BTreeMap, HashMap},
+    time::Instant,
+};
 
 use quorate_cluster_config::{Address, NodeId, PartitionId, PartitionIndex, TopicId, TopicName};
 use quorate_protocol::{ClusterInfo, NodeInfo, ReplicaRole, TopicInfo, TopicsResponse};
@@ -21,10 +24,16 @@ pub(crate) struct Topology {
     answered_by: Option<NodeId>,
     leaders: HashMap<(TopicId, PartitionIndex), LeaderHint>,
     replicas: HashMap<(TopicId, PartitionIndex), Replicas>,
-    /// Topic names, for messages.
-    names: HashMap<TopicId, TopicName>,
+    names: HashMap<TopicId, Named>,
     /// Notified when a newer leader becomes known.
     changed: watch::Sender<()>,
+}
+
+/// The first name that was seen with a topic ID.
+#[derive(Debug)]
+struct Named {
+    name: TopicName,
+    since: Instant,
 }
 
 /// A node with a replica of a partition, and the node's address.
@@ -94,7 +103,7 @@ impl Topology {
     /// Learns the leaders and replicas of a topic, where they are newer than those known.
     fn merge_topic_as_of(&mut self, topic: &TopicInfo, as_of: u64) {
         self.note_metadata_index(topic.created_at);
-        self.names.entry(topic.id).or_insert_with(|| topic.name.clone());
+        self.names.entry(topic.id).or_insert_with(|| Named { name: topic.name.clone(), since: Instant::now() });
         for partition in &topic.partitions {
             let replicas = self.replicas.entry((topic.id, partition.index)).or_default();
             if as_of >= replicas.as_of {
@@ -124,14 +133,23 @@ impl Topology {
     }
 
     pub(crate) fn forget_topic(&mut self, topic: TopicId) {
+        self.forget_partitions(topic);
+        self.names.remove(&topic);
+    }
+
+    pub(crate) fn forget_partitions(&mut self, topic: TopicId) {
         self.leaders.retain(|(id, _), _| *id != topic);
         self.replicas.retain(|(id, _), _| *id != topic);
-        self.names.remove(&topic);
+    }
+
+    /// The name of a topic, if it was already known at that time.
+    pub(crate) fn name_known_at(&self, topic: TopicId, time: Instant) -> Option<&TopicName> {
+        self.names.get(&topic).filter(|named| named.since <= time).map(|named| &named.name)
     }
 
     /// The partition with its topic's name, for messages.
     pub(crate) fn place(&self, partition: PartitionId) -> Box<Place> {
-        Place::of_partition(self.names.get(&partition.topic), partition.index)
+        Place::of_partition(self.names.get(&partition.topic).map(|named| &named.name), partition.index)
     }
 
     pub(crate) fn node_at(&self, address: &Address) -> Option<NodeId> {

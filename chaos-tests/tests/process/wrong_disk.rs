@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use quorate::{Record, TopicName};
 use quorate_chaos_tests::harness::{Cluster, NodeKind, alone};
 
 use crate::refused_start::refusal;
@@ -132,4 +133,36 @@ async fn the_journal_can_move_to_a_new_disk_after_a_clean_shutdown() {
     let reason = refusal(&mut cluster.nodes[0]).await;
     fs::write(journal.join(reason.split([' ', ')']).find(|word| word.ends_with("-stamp")).unwrap()), "").unwrap();
     assert_nothing_is_lost(&mut cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_writes_to_no_other_topic_after_its_cluster_was_restored_from_a_copy() {
+    let _alone = alone().await;
+    let mut cluster = start().await;
+    let data = cluster.nodes[0].data_dir.clone();
+    let snapshot = cluster.directory().join("snapshot");
+    cluster.nodes[0].stop().await;
+    copy(&data, &snapshot);
+    restart(&mut cluster).await;
+    let create = async |cluster: &Cluster, name| {
+        cluster.cli().ok(&["topic", "create", name, "--partitions", "1", "--replication-factor", "1"], b"").await;
+        cluster.cli().ok(&["produce", name], b"first\n").await;
+    };
+    create(&cluster, "scratch").await;
+    let client = cluster.client().await;
+    let [orders, scratch] = ["orders", "scratch"].map(|name| TopicName::parse(name).unwrap());
+    let kept = client.producer(&orders).build().await.unwrap();
+    let lost = client.producer(&scratch).build().await.unwrap();
+    let id = client.topic(&scratch).await.unwrap().id;
+
+    cluster.nodes[0].stop().await;
+    swap(&data, &snapshot);
+    restart(&mut cluster).await;
+    create(&cluster, "payments").await;
+    assert_eq!(cluster.client().await.topic(&"payments".parse().unwrap()).await.unwrap().id, id);
+    let record = || Record::new(b"second".to_vec(), 0).into();
+    let error = lost.send(record()).await.unwrap().await.unwrap_err().to_string();
+    assert!(error.contains("of topic scratch now belongs to topic payments"), "{error}");
+    assert_eq!(cluster.cli().ok(&["consume", "payments"], b"").await, b"first\n");
+    kept.send(record()).await.unwrap().await.unwrap();
 }

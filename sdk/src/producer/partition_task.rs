@@ -309,6 +309,11 @@ impl PartitionTask {
             self.tried_epoch = router.topology().leader_epoch(self.shared.topic, self.partition);
             match router.leader_connection(self.shared.topic, self.partition, deadline).await {
                 Ok(route) => self.route = Some(route),
+                Err(CallFailure::Refused(refusal)) if refusal.code == ErrorCode::TopicDeleted => {
+                    self.route = None;
+                    let (number, _) = self.window.first()?;
+                    self.refuse_from(number, refusal);
+                }
                 Err(failure) => {
                     self.last_failure = Some((None, failure));
                     self.route = None;

@@ -6,6 +6,7 @@ mod recent;
 mod refresh;
 mod replicas;
 mod router;
+mod topic_identity;
 
 pub(crate) use attempts::attempt_timeout;
 pub(crate) use parking::{Found, Parking};

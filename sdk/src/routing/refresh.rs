@@ -107,7 +107,8 @@ impl Router {
         }
         // One node that does not know the topic may lag behind. A majority of the asked nodes does not.
         if known == 0 && 2 * unknown > asked {
-            self.topology_mut().forget_topic(topic);
+            // The name stays, because a restored cluster may yet assign the ID to another topic.
+            self.topology_mut().forget_partitions(topic);
             let message = format!(
                 "the topic with id {topic} was not found: it was deleted, or you no longer have any permission on it"
             );

@@ -267,13 +267,7 @@ impl Router {
             let tried = match &asked {
                 Some(replica) => {
                     let deadline = attempts.attempt_deadline(Duration::ZERO);
-                    let connection = match self.separates_groups.load(Ordering::Relaxed)
-                        && self.coordinators.get() == Some(&topic)
-                    {
-                        true => self.pool.get_second(&replica.address, replica.node, deadline).await,
-                        false => self.pool.get(&replica.address, Some(replica.node), deadline).await,
-                    };
-                    match connection {
+                    match self.topic_connection(topic, replica.node, &replica.address, deadline).await {
                         Ok(connection) => connection.call(attempts.attempt_deadline(wait), &request).await,
                         Err(failure) => Err(failure),
                     }
@@ -341,7 +335,7 @@ impl Router {
         let Some((node, address)) = leader else {
             return Err(no_leader(partition));
         };
-        match self.pool.get(&address, Some(node), deadline).await {
+        match self.topic_connection(topic, node, &address, deadline).await {
             Ok(connection) => Ok((node, connection)),
             Err(failure) => Err(self.note_failure(topic, partition, node, failure)),
         }
@@ -357,7 +351,23 @@ impl Router {
         deadline: Instant,
     ) -> Option<Connection> {
         let replica = choice.pick(&self.topology().replicas(topic, partition), Instant::now())?;
-        self.pool.get(&replica.address, Some(replica.node), deadline).await.ok()
+        self.topic_connection(topic, replica.node, &replica.address, deadline).await.ok()
+    }
+
+    /// The connection to a node for requests that name a topic by its ID.
+    async fn topic_connection(
+        &self,
+        topic: TopicId,
+        node: NodeId,
+        address: &Address,
+        deadline: Instant,
+    ) -> Result<Connection, CallFailure> {
+        let connection = match self.separates_groups.load(Ordering::Relaxed) && self.coordinators.get() == Some(&topic)
+        {
+            true => self.pool.get_second(address, node, deadline).await?,
+            false => self.pool.get(address, Some(node), deadline).await?,
+        };
+        self.confirm_topic(connection, topic, deadline).await
     }
 
     pub(super) async fn connection(&self, address: &Address, deadline: Instant) -> Result<Connection, CallFailure> {
