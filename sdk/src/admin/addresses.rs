@@ -7,8 +7,8 @@ use quorate_protocol::{ClusterInfo, Condition, NodeInfo, NodeState};
 
 use crate::client::Client;
 
-/// The timeout of the check. It is short, because a firewall may drop the connections of an operator's machine.
-const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout of the check. A distant node needs six round trips, but a firewall may drop the connections of an operator's machine.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Client {
     /// Connects to each node that is up in `cluster`, and returns a condition for each whose advertised address does not lead to it.
