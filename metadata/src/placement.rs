@@ -27,6 +27,8 @@ pub struct NodeLoad {
     pub takes_replicas: bool,
     /// True if replicas may be reassigned to it. False if new replicas recently failed there.
     pub takes_more: bool,
+    /// See [`MetadataState::may_lack_its_volume`](crate::MetadataState::may_lack_its_volume).
+    pub may_lack_its_volume: bool,
     /// True if it may lead. False for nodes that are being drained.
     pub takes_leaders: bool,
     /// Replicas placed on it.
@@ -43,6 +45,11 @@ impl NodeLoad {
     fn domain(&self) -> Domain<'_> {
         self.rack.as_deref().map_or(Domain::Node(self.node), Domain::Rack)
     }
+}
+
+/// Returns true if a partition has no majority without one of its replicas.
+pub(crate) fn needs_all_replicas(replication_factor: usize) -> bool {
+    replication_factor <= 2
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -8,7 +8,7 @@ use quorate_cluster_config::{NodeId, PartitionId};
 use serde::{Deserialize, Serialize};
 
 pub use self::disks::{USAGE_MAX_PERCENT, plan_disk_balance};
-use super::{Domain, NodeLoad, Placed};
+use super::{Domain, NodeLoad, Placed, needs_all_replicas};
 
 /// A change of one partition: a replica to add, one to drop, or both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -141,6 +141,12 @@ impl<'a> Planner<'a> {
         self.nodes.get(&node).is_some_and(|load| load.takes_more)
     }
 
+    /// Returns false if the node may lack its volume, and the partition could not do without the replica that a mount would hide.
+    fn is_safe(&self, node: NodeId, at: usize) -> bool {
+        let may_lack_its_volume = self.nodes.get(&node).is_some_and(|load| load.may_lack_its_volume);
+        !(may_lack_its_volume && needs_all_replicas(self.partitions[at].replication_factor))
+    }
+
     fn answers(&self, node: NodeId) -> bool {
         self.nodes.get(&node).is_some_and(|load| load.live)
     }
@@ -170,6 +176,7 @@ impl<'a> Planner<'a> {
         let free = self.nodes.values().filter(|load| {
             load.takes_replicas
                 && load.takes_more
+                && self.is_safe(load.node, at)
                 && fits(load.node)
                 && Some(load.node) != without
                 && !self.partitions[at].nodes.contains(&load.node)
@@ -360,7 +367,10 @@ impl<'a> Planner<'a> {
         let nodes = &self.partitions[at].nodes;
         let is_between = nodes.contains(&from) && !nodes.contains(&to);
         let is_free = self.partitions[at].pinned.is_none();
-        is_between && is_free && self.domains(at, Some(from), Some(to)) >= self.domains(at, None, None)
+        is_between
+            && is_free
+            && self.is_safe(to, at)
+            && self.domains(at, Some(from), Some(to)) >= self.domains(at, None, None)
     }
 
     /// The partitions that may go from one node to another, and for which that has room.

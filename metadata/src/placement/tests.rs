@@ -16,6 +16,7 @@ fn node(id: u64) -> NodeLoad {
         live: true,
         takes_replicas: true,
         takes_more: true,
+        may_lack_its_volume: false,
         takes_leaders: true,
         replicas: 0,
         leaders: 0,
@@ -154,6 +155,21 @@ fn a_node_where_new_replicas_fail_keeps_what_it_has_and_gets_no_more() {
     // No node may get further replicas.
     (nodes[4].takes_more, nodes[1].takes_more) = (false, false);
     assert_eq!(plan(&partitions, &nodes, Goal::Even), []);
+}
+
+#[test]
+fn a_node_that_may_lack_its_volume_gets_no_partition_that_needs_all_its_replicas() {
+    let mut nodes = idle(4);
+    nodes[3].may_lack_its_volume = true;
+    for (replicas, is_used) in [(&[1][..], false), (&[1, 2], false), (&[1, 2, 3], true)] {
+        let partitions = Vec::from_iter((0..8).map(|index| placed(index, replicas, replicas.len() as u32)));
+        for (is_leaving, goal) in [(false, Goal::Even), (true, Goal::Required)] {
+            nodes[0].takes_replicas = !is_leaving;
+            let changes = plan(&partitions, &nodes, goal);
+            assert!(!changes.is_empty());
+            assert_eq!(changes.iter().any(|change| change.add == Some(NodeId(4))), is_used, "{changes:?}");
+        }
+    }
 }
 
 #[test]

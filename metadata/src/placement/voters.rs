@@ -42,6 +42,7 @@ mod tests {
             live: true,
             takes_replicas: true,
             takes_more: true,
+            may_lack_its_volume: false,
             takes_leaders: true,
             replicas: 0,
             leaders: 0,

@@ -282,6 +282,7 @@ impl MetadataState {
                 live: live.contains(&node.id) && node.leaving != Some(Leaving::Dead) && !is_rebuilt,
                 takes_replicas: node.leaving.is_none(),
                 takes_more: node.leaving.is_none() && !is_rebuilt,
+                may_lack_its_volume: self.may_lack_its_volume(node.id),
                 takes_leaders: !node.drained && node.leaving.is_none(),
                 replicas: carried.replicas,
                 leaders: carried.leaders,

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{Assignment, Counters, MetadataState, Row, TopicRow, levels::SAFER_PLACEMENT, moves::tombstone};
 use crate::{
     command::{MetadataRefusal, MetadataReply},
-    placement::{NodeLoad, Spread, place},
+    placement::{NodeLoad, Spread, needs_all_replicas, place},
 };
 
 type Applied = Result<(MetadataReply, Vec<Row>), MetadataRefusal>;
@@ -109,8 +109,9 @@ impl MetadataState {
     /// A partition that needs all its replicas avoids the nodes that may lack their volume, if enough others are live.
     fn loads_for_new_partitions(&self, replication_factor: u32, live: &[NodeId]) -> Vec<NodeLoad> {
         let mut loads = self.loads(live);
-        let is_safe = |load: &NodeLoad| load.live && load.takes_replicas && !self.may_lack_its_volume(load.node);
-        if replication_factor <= 2 && loads.iter().filter(|load| is_safe(load)).count() >= replication_factor as usize {
+        let is_safe = |load: &NodeLoad| load.live && load.takes_replicas && !load.may_lack_its_volume;
+        let replicas = replication_factor as usize;
+        if needs_all_replicas(replicas) && loads.iter().filter(|load| is_safe(load)).count() >= replicas {
             loads.retain(is_safe);
         }
         loads

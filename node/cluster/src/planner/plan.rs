@@ -7,10 +7,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use quorate_cluster_config::{NodeId, PartitionId, ReplicaId, limits};
-use quorate_metadata::{
-    Change, Goal, Leaving, MetadataCommand, MetadataReply, MetadataState, MoveStep, NodeLoad, NodeRow, Placed,
-    plan_at_most,
-};
+use quorate_metadata::{Goal, Leaving, MetadataCommand, MetadataReply, MetadataState, MoveStep, NodeRow, plan_at_most};
 use tokio::time::Instant;
 
 use super::{failed_moves::FailedMoves, suspect_replicas::SuspectReplicas, system_topics};
@@ -151,7 +148,7 @@ async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, awaits_paused: bo
         }
         // The rebuild of a damaged node has its own rules.
         nodes.iter_mut().for_each(|load| load.takes_replicas |= state.healing().rebuilds.contains_key(&load.node));
-        let mut changes = plan_safely(&state, &partitions, nodes, goal, capacity);
+        let mut changes = plan_at_most(&partitions, &nodes, goal, capacity);
         // A new replica could not copy the log past damage that no other replica can repair.
         if !changes.is_empty() {
             let damaged = planning.damaged_alone(&state);
@@ -174,27 +171,6 @@ async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, awaits_paused: bo
         (None, true) => true,
         (None, false) => change(member, &MetadataCommand::StartMoves { changes }).await,
     }
-}
-
-/// Like [`plan_at_most`], but a partition that needs all its replicas gets none on a node that may lack its volume, unless it is pinned.
-fn plan_safely(
-    state: &MetadataState,
-    partitions: &[Placed],
-    mut nodes: Vec<NodeLoad>,
-    goal: Goal,
-    changes_max: usize,
-) -> Vec<Change> {
-    let mut changes = plan_at_most(partitions, &nodes, goal, changes_max);
-    if !nodes.iter().any(|load| state.may_lack_its_volume(load.node)) {
-        return changes;
-    }
-    let needs_all = |placed: &&Placed| placed.replication_factor <= 2 && placed.pinned.is_none();
-    let exposed = BTreeSet::from_iter(partitions.iter().filter(needs_all).map(|placed| placed.partition));
-    nodes.iter_mut().for_each(|load| load.takes_more &= !state.may_lack_its_volume(load.node));
-    let safe = plan_at_most(partitions, &nodes, goal, changes_max);
-    changes.retain(|change| !exposed.contains(&change.partition));
-    changes.extend(safe.into_iter().filter(|change| exposed.contains(&change.partition)));
-    changes
 }
 
 impl Member {

@@ -86,6 +86,7 @@ fn next_step(
         live: heard(*node),
         takes_replicas: state.node(*node).is_none_or(|row| row.leaving.is_none()),
         takes_more: true,
+        may_lack_its_volume: false,
         takes_leaders: true,
         replicas: 0,
         leaders: 0,
