@@ -44,3 +44,39 @@ async fn a_denial_lasts_as_long_as_its_cause() {
     }
     assert_eq!(traffic().map(|kind| kind.requests), [5, 4, 3, 2]);
 }
+
+/// An empty store with a short timeout, whose first upload hangs.
+#[derive(Debug, Default)]
+struct HangingOnce(Mutex<bool>);
+
+impl Store for HangingOnce {
+    fn put(&self, _: String, _: Bytes) -> BoxFuture<'_, io::Result<()>> {
+        let has_hung = std::mem::replace(&mut *self.0.lock(), true);
+        if has_hung { ready(Ok(())).boxed() } else { std::future::pending().boxed() }
+    }
+
+    fn get(&self, _: String, _: Option<Range<u64>>) -> BoxFuture<'_, io::Result<Option<Bytes>>> {
+        ready(Ok(None)).boxed()
+    }
+
+    fn list(&self, _: String, _: String) -> BoxFuture<'_, io::Result<Vec<String>>> {
+        ready(Ok(Vec::new())).boxed()
+    }
+
+    fn delete(&self, _: String) -> BoxFuture<'_, io::Result<()>> {
+        ready(Ok(())).boxed()
+    }
+
+    fn timeout(&self) -> Duration {
+        Duration::from_millis(1)
+    }
+}
+
+#[tokio::test]
+async fn the_store_decides_when_a_transfer_times_out() {
+    let archive =
+        Archive::new(Location::new(Arc::new(HangingOnce::default()), "/archive", Arc::default()), ClusterId(1));
+    // After the default timeout, it would be too late for another attempt.
+    archive.create(1).await.unwrap();
+    assert_eq!(archive.location.traffic.lock()[Operation::Put as usize].errors, 1);
+}
