@@ -33,6 +33,8 @@ use quorate_raft::GroupMembers;
 /// The time after startup during which the node waits for its partitions to have leaders. It lets the other nodes
 /// return after a power failure.
 const LEADERS_WAIT: Duration = Duration::from_secs(120);
+/// The time after startup during which a leader's settled offset may be older than this process, and so proves nothing.
+const SETTLING_TIME: Duration = Duration::from_secs(5);
 
 /// Returns the reason that a rolling restart must still wait for this node, if any.
 pub(super) async fn missing(member: &Member) -> Option<String> {
@@ -68,7 +70,7 @@ pub(super) async fn missing(member: &Member) -> Option<String> {
         return Some(why);
     }
     let own = member.replicas.statuses();
-    match lagging(&own, &others, member.began.elapsed() < LEADERS_WAIT) {
+    match lagging(&own, &others, member.began.elapsed()) {
         0 => {
             member.has_caught_up.store(true, Release);
             None
@@ -156,9 +158,9 @@ pub(super) fn is_requested(query: Option<&str>) -> bool {
     query.is_some_and(|query| query.split('&').any(asks))
 }
 
-/// Counts the replicas that are behind their leader's recent commit position. With `need_leaders`, replicas without a
+/// Counts the replicas that are behind their leader's recent commit position. For a while after startup, replicas without a
 /// leader also count. `others` contains the statuses of the other nodes.
-fn lagging(own: &[ReplicaStatus], others: &[Arc<NodeStatus>], need_leaders: bool) -> usize {
+fn lagging(own: &[ReplicaStatus], others: &[Arc<NodeStatus>], uptime: Duration) -> usize {
     let mut leaders: BTreeMap<PartitionId, &ReplicaStatus> = BTreeMap::new();
     let all = own.iter().chain(others.iter().flat_map(|status| status.replicas.iter()));
     for leader in all.filter(|replica| replica.role == ReplicaRole::Leader) {
@@ -167,13 +169,15 @@ fn lagging(own: &[ReplicaStatus], others: &[Arc<NodeStatus>], need_leaders: bool
             *newest = leader;
         }
     }
+    let required =
+        |leader: &ReplicaStatus| if uptime < SETTLING_TIME { leader.high_watermark } else { leader.settled_offset };
     let has_caught_up = |replica: &&ReplicaStatus| match replica.role {
         ReplicaRole::Failed | ReplicaRole::Unknown => false,
         // The replica is still being added, so no majority depends on it yet.
         ReplicaRole::Learner => true,
         ReplicaRole::Leader | ReplicaRole::Follower | ReplicaRole::Candidate => {
             let leader = leaders.get(&replica.partition);
-            leader.map_or(!need_leaders, |leader| replica.log_end_offset >= leader.settled_offset)
+            leader.map_or(uptime >= LEADERS_WAIT, |leader| replica.log_end_offset >= required(leader))
         }
     };
     own.len() - own.iter().filter(has_caught_up).count()
@@ -211,13 +215,21 @@ mod tests {
     fn a_replica_has_caught_up_if_it_has_what_its_newest_leader_had_committed() {
         use ReplicaRole::{Candidate, Failed, Follower, Leader, Learner};
         let others = [node(2, vec![replica(1, Leader, 3, 10)]), node(3, vec![replica(1, Leader, 2, 20)])];
-        let lags = |own| lagging(&[own], &others, true) == 1;
+        let lags = |own| lagging(&[own], &others, SETTLING_TIME) == 1;
         assert!(!lags(replica(1, Follower, 3, 10)) && lags(replica(1, Follower, 3, 9)));
         assert!(lags(replica(1, Failed, 3, 10)), "it has failed");
         assert!(!lags(replica(2, Leader, 1, 0)), "it leads itself");
         assert!(lags(replica(2, Candidate, 1, 0)), "nobody leads");
         assert!(!lags(replica(1, Learner, 3, 0)), "it is being added");
-        assert_eq!(lagging(&[], &others, true), 0);
+        assert_eq!(lagging(&[], &others, SETTLING_TIME), 0);
+    }
+
+    #[test]
+    fn after_a_quick_restart_a_replica_needs_the_records_that_it_has_missed() {
+        let leader = ReplicaStatus { settled_offset: 8, ..replica(1, ReplicaRole::Leader, 3, 10) };
+        let others = [node(2, vec![leader])];
+        let own = [replica(1, ReplicaRole::Follower, 3, 8)];
+        assert_eq!([Duration::ZERO, SETTLING_TIME].map(|uptime| lagging(&own, &others, uptime)), [1, 0]);
     }
 
     #[test]
@@ -225,7 +237,7 @@ mod tests {
         use ReplicaRole::{Candidate, Failed, Follower, Leader};
         let others = [node(2, vec![replica(1, Leader, 3, 10)])];
         let own = [replica(1, Follower, 3, 9), replica(2, Candidate, 1, 0), replica(3, Failed, 1, 0)];
-        assert_eq!([true, false].map(|need_leaders| lagging(&own, &others, need_leaders)), [3, 2]);
+        assert_eq!([SETTLING_TIME, LEADERS_WAIT].map(|uptime| lagging(&own, &others, uptime)), [3, 2]);
     }
 
     #[test]
