@@ -36,14 +36,17 @@ done
 # The bug shows only if a client asks a deposed leader, which depends on the scheduling of the processes.
 for ((seed = first_seed; seed < first_seed + 5; seed++)); do
     echo "== with the planted bug $bug"
-    # Only the verdict of Porcupine counts. It is undecided if the run has written no history.
+    # Porcupine is undecided if the run has written no history.
     PLANTED_BUG=$bug "$chaos" run --seed "$seed" --seconds 12 --nemesis isolate --role leader --clients quorate --no-compaction \
-        --results "$work/planted-$seed" || true
+        --results "$work/planted-$seed" | tee "$work/verdict" || true
     status=0
     "$work/check" "$work/planted-$seed"/*/history.jsonl || status=$?
     case $status in
     0) ;;
-    1) echo "passed: Porcupine accepted the run without a bug, and rejected the run with $bug" && exit ;;
+    1)
+        grep -qE 'stale-end([^-]|$)' "$work/verdict" || fail "Porcupine rejected a run without a stale end offset; see $work/planted-$seed"
+        echo "passed: Porcupine accepted the run without a bug, and rejected the run with $bug" && exit
+        ;;
     *) fail "Porcupine reached no verdict on the run with $bug; see $work/planted-$seed" ;;
     esac
 done

@@ -6,6 +6,7 @@ use clap::{Args, builder::PossibleValuesParser, builder::TypedValueParser};
 use quorate_chaos_tests::{
     chaos::{LastingFault, nemesis::NemesisKind},
     history::ClientKind,
+    lifetime::Event,
     simulation::{Limits, Run, SECONDS, Simulator, scenario},
 };
 use quorate_planted_bugs::{PlantedBug, VARIABLE};
@@ -66,8 +67,6 @@ fn is_seen_by(bug: PlantedBug, clients: &[ClientKind]) -> bool {
 
 /// The number of findings of a run that are shown.
 const NAMED_MAX: usize = 2;
-/// The number of events in a lifetime that searches for a bug.
-const LIFETIME_EVENTS: u32 = 12;
 
 /// Findings that are typical of this bug. One of them is enough.
 fn signs(bug: PlantedBug) -> &'static [&'static str] {
@@ -130,7 +129,7 @@ fn signs(bug: PlantedBug) -> &'static [&'static str] {
         PlantedBug::RejoinKeepsId => &["the damaged node has a new ID"],
         PlantedBug::NoProbation => &["leadership has returned too early"],
         PlantedBug::LostNodeRemains => &["the nodes are"],
-        PlantedBug::IoErrorTakenForCorruption => &["startup-errors"],
+        PlantedBug::IoErrorTakenForCorruption => &["has taken an I/O error for corruption"],
         PlantedBug::ExitForRefusedRejoin => &["has exited with"],
         PlantedBug::RebuildWithoutHeadroom => &["a rebuild has filled"],
         PlantedBug::RackToleranceUnreported => &["rack_tolerance is false"],
@@ -161,22 +160,23 @@ fn lasting(bug: PlantedBug) -> Option<Vec<LastingFault>> {
     })
 }
 
-/// Returns true if only the lifetime of a cluster shows the bug.
-fn needs_lifetime(bug: PlantedBug) -> bool {
-    matches!(
-        bug,
-        PlantedBug::LostNodeRemains
-            | PlantedBug::IoErrorTakenForCorruption
-            | PlantedBug::ExitForRefusedRejoin
-            | PlantedBug::RebuildWithoutHeadroom
-            | PlantedBug::RackToleranceUnreported
-    )
+/// Returns the number and the kinds of the events, if only the lifetime of a cluster shows the bug.
+fn lifetime(bug: PlantedBug) -> Option<(u32, Vec<Event>)> {
+    Some(match bug {
+        PlantedBug::LostNodeRemains => (1, vec![Event::LostDisk]),
+        PlantedBug::IoErrorTakenForCorruption => (3, vec![Event::StartupErrors]),
+        PlantedBug::ExitForRefusedRejoin => (1, vec![Event::CorruptStore]),
+        PlantedBug::RebuildWithoutHeadroom => (1, vec![Event::Growth]),
+        // The tolerance of a rack is lost only if a replica is rebuilt in another rack.
+        PlantedBug::RackToleranceUnreported => (12, vec![Event::Resize, Event::RackOutage]),
+        _ => return None,
+    })
 }
 
 /// Returns the limits of the runs that search for a bug.
 fn limits(bug: PlantedBug, clients: &[ClientKind]) -> Limits {
-    if needs_lifetime(bug) {
-        return Limits { lifetime: Some(LIFETIME_EVENTS), ..Limits::default() };
+    if let Some((count, events)) = lifetime(bug) {
+        return Limits { lifetime: Some(count), events, ..Limits::default() };
     }
     Limits {
         seconds: SECONDS,

@@ -42,10 +42,16 @@ impl Lifetime {
             let is_tolerant = async |_: &Self, client: &Client| exposed_to_rack(client).await?.map_or(Ok(()), Err);
             self.wait("the rebalance restores the tolerance of a rack", is_tolerant).await?;
         }
+        self.wait("health names the topics with few replicas", async |_, client| {
+            let conditions = client.conditions().await.map_err(failed)?;
+            require(conditions.iter().any(|of| of.kind == "few_replicas"), || format!("{conditions:?}"))
+        })
+        .await?;
         self.workload.check_records(&self.machines.client().await?).await?;
-        self.wait("no machine keeps outdated files", async |this, client| {
+        self.wait("no machine keeps outdated files or rows", async |this, client| {
             let info = client.cluster_info().await.map_err(failed)?;
-            this.machines.all.iter().try_for_each(|machine| check_files(machine, &info))
+            this.machines.all.iter().try_for_each(|machine| check_files(machine, &info))?;
+            this.machines.all.iter().try_for_each(|machine| check_rows(machine, &info, this.initial_rows))
         })
         .await
     }
@@ -131,4 +137,13 @@ fn check_files(machine: &Machine, info: &ClusterInfo) -> Result<(), String> {
     files.retain(is_current);
     let files_max = FILES_PER_NODE_MAX + FILES_PER_LOG_MAX * log_count;
     require(files.len() <= files_max, || format!("{} has {} files for {log_count} logs", machine.name, files.len()))
+}
+
+/// Checks the size of a key-value store. Its share of the replicas varies, and the metadata keeps the ID of each removed node.
+fn check_rows(machine: &Machine, info: &ClusterInfo, initial_rows: Option<usize>) -> Result<(), String> {
+    let Some((rows, initial)) = machine.node.store_rows().zip(initial_rows) else { return Ok(()) };
+    let last_id = info.nodes.iter().map(|node| node.id.0 as usize).max().unwrap_or(0);
+    require(rows <= 2 * initial + last_id, || {
+        format!("the store of {} has grown from {initial} to {rows} rows", machine.name)
+    })
 }

@@ -7,7 +7,7 @@ use quorate::{NodeId, TopicConfig, TopicName};
 
 use super::{
     Lifetime, failed,
-    machines::{MACHINES_MIN, RACKS, REBUILD_AFTER_SECONDS},
+    machines::{MACHINES_MIN, Machine, RACKS, REBUILD_AFTER_SECONDS, RESERVE_BYTES},
 };
 use crate::{
     harness::{create_topic, free_ports},
@@ -15,9 +15,9 @@ use crate::{
 };
 
 /// The longest outage. Some end before the rebuild, some during it, and some after it.
-const OUTAGE_SECONDS_MAX: u64 = 2 * REBUILD_AFTER_SECONDS;
+const OUTAGE_SECONDS_MAX: u64 = REBUILD_AFTER_SECONDS * 3 / 2;
 /// The longest fault that must end before a rebuild begins.
-const BRIEF_SECONDS_MAX: u64 = REBUILD_AFTER_SECONDS / 4;
+pub(super) const BRIEF_SECONDS_MAX: u64 = REBUILD_AFTER_SECONDS / 4;
 
 /// A kind of event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -43,6 +43,10 @@ pub enum Event {
     NewAddress,
     /// Each node restarts as soon as the previous one passes the readiness probe
     Rollout,
+    /// Three nodes restart with empty disks, each as soon as the previous one passes the readiness probe
+    EmptyRollout,
+    /// A node restarts at a peer port that it does not advertise
+    WrongPort,
     /// A node is added, or removed if there is a spare one
     Resize,
 }
@@ -68,11 +72,13 @@ impl Lifetime {
             Event::RackOutage => self.lose_rack(machine).await,
             Event::NewAddress => self.change_address(machine).await,
             Event::Rollout => self.roll_out(machine).await,
+            Event::EmptyRollout => self.roll_out_empty_disks(machine).await,
+            Event::WrongPort => self.listen_at_wrong_port(machine).await,
             Event::Resize => self.resize(machine).await,
         }
     }
 
-    async fn id_of(&mut self, machine: usize) -> Result<NodeId, String> {
+    pub(super) async fn id_of(&mut self, machine: usize) -> Result<NodeId, String> {
         self.wait("a node is up", async |this, client| {
             this.machines.all[machine].id(&client.cluster_info().await.map_err(failed)?)
         })
@@ -100,7 +106,7 @@ impl Lifetime {
         Ok(())
     }
 
-    async fn lose_disk(&mut self, machine: usize) -> Result<(), String> {
+    pub(super) async fn lose_disk(&mut self, machine: usize) -> Result<(), String> {
         let old = self.id_of(machine).await?;
         let lost = &mut self.machines.all[machine];
         lost.node.kill_9();
@@ -163,6 +169,7 @@ impl Lifetime {
 
     async fn start_with_errors(&mut self) -> Result<(), String> {
         let before = self.wait_until_healed().await?;
+        let rejoins_before: usize = self.machines.all.iter().map(Machine::rejoin_count).sum();
         let none = NodeFaults::default();
         let faults = [
             none,
@@ -181,6 +188,9 @@ impl Lifetime {
         self.pass_time(BRIEF_SECONDS_MAX).await?;
         self.machines.all.iter().try_for_each(|machine| machine.node.set_faults(none))?;
         let after = self.wait_until_healed().await?;
+        if self.machines.all.iter().map(Machine::rejoin_count).sum::<usize>() > rejoins_before {
+            return Err("a node has taken an I/O error for corruption".to_owned());
+        }
         match before.nodes.iter().find(|old| after.nodes.iter().all(|node| node.id != old.id)) {
             Some(old) => Err(format!("node {} has given up its ID, although its data was intact", old.id)),
             None => Ok(()),
@@ -189,7 +199,12 @@ impl Lifetime {
 
     async fn fill_disk(&mut self, machine: usize) -> Result<(), String> {
         let faults = NodeFaults { full: true, no_space: self.random.chance(1, 2), ..NodeFaults::default() };
-        self.machines.all[machine].node.set_faults(faults)?;
+        let node = &self.machines.all[machine].node;
+        node.set_faults(faults)?;
+        // The harness leaves too much space for the small reserve of these nodes.
+        if let Some(disk) = node.disk().filter(|_| !faults.no_space) {
+            disk.set_capacity(Some(disk.bytes_used() + RESERVE_BYTES / 4));
+        }
         self.check_degraded().await?;
         self.pass_time(OUTAGE_SECONDS_MAX).await?;
         self.machines.all[machine].node.set_faults(NodeFaults::default())
@@ -215,20 +230,6 @@ impl Lifetime {
         node.client_port = ports[0];
         node.peer_port = ports[1];
         self.machines.start_node(machine);
-        Ok(())
-    }
-
-    async fn roll_out(&mut self, first: usize) -> Result<(), String> {
-        let count = self.machines.all.len();
-        for machine in (0..count).cycle().skip(first).take(count) {
-            self.machines.all[machine].node.try_stop().await?;
-            self.wait_for_progress(true).await?;
-            self.machines.start_node(machine);
-            self.wait("the node has caught up", async |this, _| {
-                this.machines.all[machine].node.probe("/readyz?caught-up").await
-            })
-            .await?;
-        }
         Ok(())
     }
 

@@ -15,6 +15,10 @@ const INITIAL_BYTES: u64 = 2 * MIB;
 const RETENTION_BYTES: u64 = 24 * MIB;
 /// A small disk has room for a rebuild of the topic at its initial size, but not for its growth.
 const SMALL_DISK_FREE_BYTES: u64 = 2 * RESERVE_BYTES + 2 * INITIAL_BYTES;
+/// The time in which a rebuild that is due would copy the topic.
+const REBUILD_SECONDS: u64 = 8;
+/// The time in which a follower receives the last records.
+const REPLICATION_SECONDS: u64 = 2;
 
 impl Lifetime {
     /// Fails if healing has filled a disk, which doing nothing would not have.
@@ -37,9 +41,9 @@ impl Lifetime {
         let failing = holders[machine % holders.len()];
         self.machines.all[failing].node.kill_9();
         self.check_degraded().await?;
-        self.pass_seconds(2 * REBUILD_AFTER_SECONDS).await?;
+        self.pass_seconds(REBUILD_AFTER_SECONDS + REBUILD_SECONDS).await?;
         append(&client, &topic, RETENTION_BYTES - INITIAL_BYTES).await?;
-        self.wait_for_progress(true).await?;
+        self.pass_seconds(REPLICATION_SECONDS).await?;
 
         for (index, capacity) in capacities {
             let Machine { name, node, .. } = &self.machines.all[index];
@@ -49,6 +53,7 @@ impl Lifetime {
             }
             disk.set_capacity(None);
         }
+        self.wait_for_progress(true).await?;
         client.delete_topic(&topic).await.map_err(failed)?;
         self.machines.start_node(failing);
         Ok(())

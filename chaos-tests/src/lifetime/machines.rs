@@ -21,6 +21,8 @@ pub(super) const MACHINES_MIN: usize = 6;
 pub(super) const REBUILD_AFTER_SECONDS: u64 = 20;
 /// The smallest reserve, so that little data can fill a disk.
 pub(super) const RESERVE_BYTES: u64 = *RESERVE_BYTES_BOUNDS.start();
+/// The longest sync of each machine, in turn.
+const SYNC_MICROS_MAX: [u32; 2] = [0, 2_000];
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A machine. The ID of its node changes if it loses its data.
@@ -43,6 +45,16 @@ impl Machine {
         let here = info.nodes.iter().filter(|node| node.peer_address.to_string() == self.node.peer_address());
         let up = here.filter(|node| node.state == NodeState::Up).map(|node| node.id).max();
         up.ok_or_else(|| format!("no node is up on {}", self.name))
+    }
+
+    /// Returns how often its nodes have taken their data for corrupt.
+    pub(super) fn rejoin_count(&self) -> usize {
+        self.node.log().matches("asking the cluster for a new ID").count()
+    }
+
+    /// Connects to its node, which has the current state of its own replicas.
+    pub(super) async fn client(&self) -> Result<Client, String> {
+        try_connect(&self.node.client_address(), CLIENT_TIMEOUT).await
     }
 
     /// Returns the logs that its node has left to the operator.
@@ -97,9 +109,16 @@ impl Machines {
     fn empty_node(&self, number: u64, rack: &str, directory: &str, ports: (u16, u16)) -> Node {
         let mut node =
             Node::on_links(NodeKind::Simulated, Path::new(directory), ports, WayIn::Standby, (number, &self.links));
-        node.settings.push(("QUORATE_RACK".to_owned(), rack.to_owned()));
-        node.settings.push(("QUORATE_HEALING__REBUILD_AFTER".to_owned(), format!("{REBUILD_AFTER_SECONDS}s")));
-        node.settings.push(("QUORATE_LOG__RESERVE_BYTES".to_owned(), RESERVE_BYTES.to_string()));
+        let settings = [
+            ("QUORATE_RACK", rack.to_owned()),
+            ("QUORATE_HEALING__REBUILD_AFTER", format!("{REBUILD_AFTER_SECONDS}s")),
+            ("QUORATE_LOG__RESERVE_BYTES", RESERVE_BYTES.to_string()),
+            // Each thread of a simulation costs CPU time.
+            ("QUORATE_WORKER_THREADS", "1".to_owned()),
+            ("QUORATE_LOG__WRITER_THREADS", "1".to_owned()),
+            ("CHAOS_NODE_SYNC_MICROS", SYNC_MICROS_MAX[number as usize % SYNC_MICROS_MAX.len()].to_string()),
+        ];
+        node.settings.extend(settings.map(|(name, value)| (name.to_owned(), value)));
         node
     }
 

@@ -1,13 +1,14 @@
 //! The lifetime of one simulated cluster: dozens of events in sequence, with checks after each. It finds faults that accumulate, which a
 //! run with a few faults on a new cluster cannot. See `docs/internals/simulation.md`.
 //!
-//! `machines.rs` runs the nodes, `workload.rs` the topics, `events.rs` and `growth.rs` have what happens to them, and `checks.rs` what must
-//! hold afterward.
+//! `machines.rs` runs the nodes, `workload.rs` the topics, `events.rs`, `growth.rs` and `rollouts.rs` have what happens to them, and
+//! `checks.rs` what must hold afterward.
 
 mod checks;
 mod events;
 mod growth;
 mod machines;
+mod rollouts;
 mod workload;
 
 use std::time::{Duration, Instant};
@@ -29,6 +30,8 @@ struct Lifetime {
     random: SplitMix64,
     machines: Machines,
     workload: Workload,
+    /// The rows of the largest key-value store before the first event.
+    initial_rows: Option<usize>,
 }
 
 /// Runs a cluster through `count` events of these kinds, or of all if there are none. `report` gets a line for each. The nodes' logs
@@ -53,14 +56,19 @@ pub async fn run(seed: u64, count: u32, kinds: &[Event], mut report: impl FnMut(
 
 impl Lifetime {
     async fn begin(seed: u64) -> Result<Self, String> {
-        let mut lifetime =
-            Self { random: SplitMix64::new(seed), machines: Machines::start(), workload: Workload::default() };
+        let mut lifetime = Self {
+            random: SplitMix64::new(seed),
+            machines: Machines::start(),
+            workload: Workload::default(),
+            initial_rows: None,
+        };
         lifetime.wait_until_healed().await?;
         let client = lifetime.machines.client().await?;
         for replication_factor in [1, 2, 3, 5] {
             lifetime.workload.add_topic(&client, replication_factor).await?;
         }
         lifetime.check().await?;
+        lifetime.initial_rows = lifetime.machines.all.iter().filter_map(|machine| machine.node.store_rows()).max();
         Ok(lifetime)
     }
 
@@ -88,9 +96,9 @@ impl Lifetime {
         eventually(what, WITHIN, poll).await?.0
     }
 
-    /// Lets up to this many seconds pass.
+    /// Lets between one and this many seconds pass.
     async fn pass_time(&mut self, seconds_max: u64) -> Result<(), String> {
-        let seconds = self.random.below(seconds_max + 1);
+        let seconds = 1 + self.random.below(seconds_max);
         self.pass_seconds(seconds).await
     }
 

@@ -42,7 +42,9 @@ impl Workload {
         self.created_count += 1;
         let name = format!("topic{}-replicas{replication_factor}", self.created_count);
         let name = TopicName::parse(&name).map_err(|error| error.to_string())?;
-        let config = TopicConfig { partitions: PARTITIONS, replication_factor, ..TopicConfig::default() };
+        // Without a size limit, healing sets no space aside for their growth.
+        let config =
+            TopicConfig { partitions: PARTITIONS, replication_factor, retention_bytes: None, ..TopicConfig::default() };
         create_topic(client, &name, config).await?;
         let acknowledged = Acknowledgments::default();
         let producer = tokio::spawn(produce(client.clone(), name.clone(), acknowledged.clone()));

@@ -47,6 +47,10 @@ pub(super) trait Host: Debug + Send + Sync {
     fn disk(&self) -> Option<&Disk> {
         None
     }
+    /// Returns the number of rows in the key-value store, if it is in memory and readable.
+    fn store_rows(&self) -> Option<usize> {
+        None
+    }
     /// Deletes the data that is kept outside of the data directory.
     fn wipe(&mut self) {}
 }

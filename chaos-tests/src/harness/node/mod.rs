@@ -340,6 +340,12 @@ impl Node {
         self.runner.disk()
     }
 
+    /// Returns the number of rows in the key-value store of a simulated node.
+    #[must_use]
+    pub fn store_rows(&self) -> Option<usize> {
+        self.runner.store_rows()
+    }
+
     /// Changes the bytes of a file of the logs.
     ///
     /// # Errors

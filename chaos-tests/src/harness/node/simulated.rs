@@ -167,6 +167,10 @@ impl Host for SimulatedHost {
         Some(&self.node.disk)
     }
 
+    fn store_rows(&self) -> Option<usize> {
+        self.node.store.mount().scan(&[]).ok().map(|rows| rows.len())
+    }
+
     fn wipe(&mut self) {
         *self = Self::new(self.node.number, Arc::clone(&self.node.links));
     }
