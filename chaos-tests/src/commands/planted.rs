@@ -167,8 +167,7 @@ fn lifetime(bug: PlantedBug) -> Option<(u32, Vec<Event>)> {
         PlantedBug::IoErrorTakenForCorruption => (3, vec![Event::StartupErrors]),
         PlantedBug::ExitForRefusedRejoin => (1, vec![Event::CorruptStore]),
         PlantedBug::RebuildWithoutHeadroom => (1, vec![Event::Growth]),
-        // The tolerance of a rack is lost only if a replica is rebuilt in another rack.
-        PlantedBug::RackToleranceUnreported => (12, vec![Event::Resize, Event::RackOutage]),
+        PlantedBug::RackToleranceUnreported => (1, vec![Event::FullRack]),
         _ => return None,
     })
 }

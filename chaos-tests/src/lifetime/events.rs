@@ -35,6 +35,8 @@ pub enum Event {
     StartupErrors,
     /// Another program fills a disk for a while
     FullDisk,
+    /// Another program fills the disks of a rack, each after the previous one was rebuilt
+    FullRack,
     /// A topic grows while a node is down, and the other disks are too small for it
     Growth,
     /// A rack is down for a while
@@ -67,7 +69,8 @@ impl Lifetime {
             Event::LateVolume => self.mount_late(machine).await,
             Event::CorruptStore => self.corrupt_store(machine).await,
             Event::StartupErrors => self.start_with_errors().await,
-            Event::FullDisk => self.fill_disk(machine).await,
+            Event::FullDisk => self.fill_one_disk(machine).await,
+            Event::FullRack => self.fill_rack(machine).await,
             Event::Growth => self.grow_during_outage(machine).await,
             Event::RackOutage => self.lose_rack(machine).await,
             Event::NewAddress => self.change_address(machine).await,
@@ -197,6 +200,22 @@ impl Lifetime {
         }
     }
 
+    async fn fill_one_disk(&mut self, machine: usize) -> Result<(), String> {
+        self.fill_disk(machine).await?;
+        self.pass_time(OUTAGE_SECONDS_MAX).await?;
+        self.machines.all[machine].node.set_faults(NodeFaults::default())
+    }
+
+    /// The rack's replicas are rebuilt in the other racks, and do not return by themselves.
+    async fn fill_rack(&mut self, machine: usize) -> Result<(), String> {
+        let rack = self.in_rack(self.machines.all[machine].rack);
+        for machine in &rack {
+            self.fill_disk(*machine).await?;
+            self.pass_seconds(OUTAGE_SECONDS_MAX).await?;
+        }
+        rack.into_iter().try_for_each(|machine| self.machines.all[machine].node.set_faults(NodeFaults::default()))
+    }
+
     async fn fill_disk(&mut self, machine: usize) -> Result<(), String> {
         let faults = NodeFaults { full: true, no_space: self.random.chance(1, 2), ..NodeFaults::default() };
         let node = &self.machines.all[machine].node;
@@ -205,9 +224,7 @@ impl Lifetime {
         if let Some(disk) = node.disk().filter(|_| !faults.no_space) {
             disk.set_capacity(Some(disk.bytes_used() + RESERVE_BYTES / 4));
         }
-        self.check_degraded().await?;
-        self.pass_time(OUTAGE_SECONDS_MAX).await?;
-        self.machines.all[machine].node.set_faults(NodeFaults::default())
+        self.check_degraded().await
     }
 
     async fn lose_rack(&mut self, machine: usize) -> Result<(), String> {
