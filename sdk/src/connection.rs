@@ -37,7 +37,7 @@ use crate::{
 /// The maximum number of requests per connection that wait to be written. They hold batches, so this bounds memory.
 const REQUESTS_PENDING_MAX: usize = 64;
 /// The client waits this much longer than the node, because the node's error is more informative than a timeout.
-const ANSWER_GRACE: Duration = Duration::from_millis(100);
+pub(crate) const ANSWER_GRACE: Duration = Duration::from_millis(100);
 
 /// The first version of the client protocol in which nodes keep parked fetches.
 const PARKS_SINCE: u16 = 8;

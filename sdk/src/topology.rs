@@ -24,15 +24,17 @@ pub(crate) struct Topology {
     answered_by: Option<NodeId>,
     leaders: HashMap<(TopicId, PartitionIndex), LeaderHint>,
     replicas: HashMap<(TopicId, PartitionIndex), Replicas>,
-    names: HashMap<TopicId, Named>,
+    /// Kept after a topic is gone, because a cluster that is reset to an earlier state assigns its ID again.
+    topics: HashMap<TopicId, KnownTopic>,
     /// Notified when a newer leader becomes known.
     changed: watch::Sender<()>,
 }
 
-/// The first name that was seen with a topic ID.
-#[derive(Debug)]
-struct Named {
-    name: TopicName,
+/// The first topic that was seen with an ID.
+#[derive(Clone, Debug)]
+pub(crate) struct KnownTopic {
+    pub(crate) name: TopicName,
+    pub(crate) created_at: u64,
     since: Instant,
 }
 
@@ -103,7 +105,8 @@ impl Topology {
     /// Learns the leaders and replicas of a topic, where they are newer than those known.
     fn merge_topic_as_of(&mut self, topic: &TopicInfo, as_of: u64) {
         self.note_metadata_index(topic.created_at);
-        self.names.entry(topic.id).or_insert_with(|| Named { name: topic.name.clone(), since: Instant::now() });
+        let known = || KnownTopic { name: topic.name.clone(), created_at: topic.created_at, since: Instant::now() };
+        self.topics.entry(topic.id).or_insert_with(known);
         for partition in &topic.partitions {
             let replicas = self.replicas.entry((topic.id, partition.index)).or_default();
             if as_of >= replicas.as_of {
@@ -132,24 +135,19 @@ impl Topology {
         hint.suggested = leader.filter(|leader| *leader != refused_by);
     }
 
-    pub(crate) fn forget_topic(&mut self, topic: TopicId) {
-        self.forget_partitions(topic);
-        self.names.remove(&topic);
-    }
-
     pub(crate) fn forget_partitions(&mut self, topic: TopicId) {
         self.leaders.retain(|(id, _), _| *id != topic);
         self.replicas.retain(|(id, _), _| *id != topic);
     }
 
-    /// The name of a topic, if it was already known at that time.
-    pub(crate) fn name_known_at(&self, topic: TopicId, time: Instant) -> Option<&TopicName> {
-        self.names.get(&topic).filter(|named| named.since <= time).map(|named| &named.name)
+    /// The topic with this ID, if it was already known at that time.
+    pub(crate) fn known_at(&self, topic: TopicId, time: Instant) -> Option<&KnownTopic> {
+        self.topics.get(&topic).filter(|known| known.since <= time)
     }
 
     /// The partition with its topic's name, for messages.
     pub(crate) fn place(&self, partition: PartitionId) -> Box<Place> {
-        Place::of_partition(self.names.get(&partition.topic).map(|named| &named.name), partition.index)
+        Place::of_partition(self.topics.get(&partition.topic).map(|known| &known.name), partition.index)
     }
 
     pub(crate) fn node_at(&self, address: &Address) -> Option<NodeId> {
@@ -258,8 +256,6 @@ mod tests {
         assert_eq!(topology.place(partition).to_string(), "partition 0");
         topology.merge_topics(&answer(1, None, 0));
         assert!(topology.place(partition).to_string().starts_with("partition 0 of topic "));
-        topology.forget_topic(TOPIC);
-        assert_eq!(topology.place(partition).to_string(), "partition 0");
     }
 
     #[test]
@@ -348,7 +344,7 @@ mod tests {
         assert_eq!(replicas(&topology), [(1, true), (2, false)], "an older answer changes nothing");
         topology.merge_topics(&placed(8, &[(3, Follower)]));
         assert_eq!(replicas(&topology), [(3, false), (1, true)]);
-        topology.forget_topic(TOPIC);
+        topology.forget_partitions(TOPIC);
         assert_eq!(replicas(&topology), []);
     }
 
@@ -356,7 +352,7 @@ mod tests {
     fn a_topic_that_is_gone_has_no_leaders() {
         let mut topology = Topology::default();
         topology.merge_topics(&answer(5, Some(1), 4));
-        topology.forget_topic(TOPIC);
+        topology.forget_partitions(TOPIC);
         assert_eq!(leader(&topology), None);
     }
 }

@@ -162,7 +162,7 @@ async fn a_client_writes_to_no_other_topic_after_its_cluster_was_restored_from_a
     assert_eq!(cluster.client().await.topic(&"payments".parse().unwrap()).await.unwrap().id, id);
     let record = || Record::new(b"second".to_vec(), 0).into();
     let error = lost.send(record()).await.unwrap().await.unwrap_err().to_string();
-    assert!(error.contains("of topic scratch now belongs to topic payments"), "{error}");
+    assert!(error.contains("of topic scratch now belongs to a new topic payments"), "{error}");
     assert_eq!(cluster.cli().ok(&["consume", "payments"], b"").await, b"first\n");
     kept.send(record()).await.unwrap().await.unwrap();
 }

@@ -188,13 +188,13 @@ impl<'a> Planner<'a> {
         free.min_by_key(key).map(|load| load.node)
     }
 
-    /// The replica to drop first: on a node that may not host any, then on an unresponsive node, then in a domain with
-    /// another replica, then on the most loaded node.
+    /// The replica to drop first: on a node that may not host any, then on an unresponsive node, then on one that may lack its volume, then
+    /// in a domain with another replica, then on the most loaded node.
     fn superfluous(&self, at: usize) -> Option<NodeId> {
         let key = |node: &NodeId| {
             let live = self.nodes.get(node).is_some_and(|load| load.live);
             let domains = self.domains(at, Some(*node), None);
-            (!self.takes_replicas(*node), !live, domains, self.carried(*node), *node)
+            (!self.takes_replicas(*node), !live, !self.is_safe(*node, at), domains, self.carried(*node), *node)
         };
         self.partitions[at].nodes.iter().copied().max_by_key(key)
     }

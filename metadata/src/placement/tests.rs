@@ -170,6 +170,9 @@ fn a_node_that_may_lack_its_volume_gets_no_partition_that_needs_all_its_replicas
             assert_eq!(changes.iter().any(|change| change.add == Some(NodeId(4))), is_used, "{changes:?}");
         }
     }
+    // Its replica goes first, although it has the least load.
+    let changes = plan(&[placed(0, &[2, 3, 4], 2), placed(1, &[2, 3], 2)], &nodes, Goal::Required);
+    assert_eq!(Vec::from_iter(changes.iter().map(|change| change.drop)), [Some(NodeId(4))]);
 }
 
 #[test]

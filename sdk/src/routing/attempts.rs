@@ -8,10 +8,12 @@ use quorate_protocol::ApiError;
 use super::Call;
 use crate::{active_clock, backoff::Backoff, connection::CallFailure, error::Error, place::Place};
 
+pub(super) const ATTEMPT_TIMEOUT_MAX: Duration = Duration::from_secs(4);
+
 /// Returns the timeout of one attempt, given the operation's `timeout`. It is short enough to leave time for other
 /// nodes.
 pub(crate) fn attempt_timeout(timeout: Duration) -> Duration {
-    (timeout / 3).clamp(Duration::from_millis(250), Duration::from_secs(4))
+    (timeout / 3).clamp(Duration::from_millis(250), ATTEMPT_TIMEOUT_MAX)
 }
 
 #[derive(Debug)]

@@ -94,7 +94,7 @@ impl Router {
                     known += 1;
                 }
                 Err(CallFailure::Refused(refusal)) if refusal.code == ErrorCode::TopicDeleted => {
-                    self.topology_mut().forget_topic(topic);
+                    self.topology_mut().forget_partitions(topic);
                     return Refreshed::Gone(refusal);
                 }
                 Err(CallFailure::Refused(refusal)) if refusal.code == ErrorCode::UnknownTopic => unknown += 1,
@@ -107,7 +107,6 @@ impl Router {
         }
         // One node that does not know the topic may lag behind. A majority of the asked nodes does not.
         if known == 0 && 2 * unknown > asked {
-            // The name stays, because a restored cluster may yet assign the ID to another topic.
             self.topology_mut().forget_partitions(topic);
             let message = format!(
                 "the topic with id {topic} was not found: it was deleted, or you no longer have any permission on it"
