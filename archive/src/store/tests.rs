@@ -77,6 +77,6 @@ async fn the_store_decides_when_a_transfer_times_out() {
     let archive =
         Archive::new(Location::new(Arc::new(HangingOnce::default()), "/archive", Arc::default()), ClusterId(1));
     // After the default timeout, it would be too late for another attempt.
-    archive.create(1).await.unwrap();
+    assert!(archive.create(1).await.is_ok());
     assert_eq!(archive.location.traffic.lock()[Operation::Put as usize].errors, 1);
 }

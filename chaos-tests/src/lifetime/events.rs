@@ -206,7 +206,7 @@ impl Lifetime {
         self.machines.all[machine].node.set_faults(NodeFaults::default())
     }
 
-    /// The rack's replicas are rebuilt in the other racks, and do not return by themselves.
+    /// The rack's replicas are rebuilt in the other racks, and do not return automatically.
     async fn fill_rack(&mut self, machine: usize) -> Result<(), String> {
         let rack = self.in_rack(self.machines.all[machine].rack);
         for machine in &rack {
