@@ -205,6 +205,10 @@ impl Connection {
         self.health.opened
     }
 
+    pub(crate) fn has_confirmed(&self, topic: TopicId) -> bool {
+        self.confirmations.lock().get(&topic).is_some_and(|cell| cell.initialized())
+    }
+
     /// Returns the cell that is set once the node has confirmed the name of a topic.
     pub(crate) fn confirmation(&self, topic: TopicId) -> Arc<OnceCell<()>> {
         Arc::clone(self.confirmations.lock().entry(topic).or_default())

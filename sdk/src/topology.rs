@@ -8,11 +8,14 @@ use std::{
     time::Instant,
 };
 
-use quorate_cluster_config::{Address, NodeId, PartitionId, PartitionIndex, TopicId, TopicName};
+use quorate_cluster_config::{Address, NodeId, PartitionId, PartitionIndex, TopicId, TopicName, limits::TOPICS_MAX};
 use quorate_protocol::{ClusterInfo, NodeInfo, ReplicaRole, TopicInfo, TopicsResponse};
 use tokio::sync::watch;
 
 use crate::place::Place;
+
+/// At this number of topics, the client forgets all but the `TOPICS_MAX` that were described last.
+pub(crate) const KNOWN_TOPICS_MAX: usize = 2 * TOPICS_MAX;
 
 /// The merged view. Leaders never go back to an older epoch.
 #[derive(Debug, Default)]
@@ -26,6 +29,8 @@ pub(crate) struct Topology {
     replicas: HashMap<(TopicId, PartitionIndex), Replicas>,
     /// Kept after a topic is gone, because a cluster that is reset to an earlier state assigns its ID again.
     topics: HashMap<TopicId, KnownTopic>,
+    /// The number of topic descriptions that were merged.
+    descriptions: u64,
     /// Notified when a newer leader becomes known.
     changed: watch::Sender<()>,
 }
@@ -36,6 +41,8 @@ pub(crate) struct KnownTopic {
     pub(crate) name: TopicName,
     pub(crate) created_at: u64,
     since: Instant,
+    /// The value of [`Topology::descriptions`] when this ID was described last.
+    last_description: u64,
 }
 
 /// A node with a replica of a partition, and the node's address.
@@ -105,8 +112,7 @@ impl Topology {
     /// Learns the leaders and replicas of a topic, where they are newer than those known.
     fn merge_topic_as_of(&mut self, topic: &TopicInfo, as_of: u64) {
         self.note_metadata_index(topic.created_at);
-        let known = || KnownTopic { name: topic.name.clone(), created_at: topic.created_at, since: Instant::now() };
-        self.topics.entry(topic.id).or_insert_with(known);
+        self.remember(topic);
         for partition in &topic.partitions {
             let replicas = self.replicas.entry((topic.id, partition.index)).or_default();
             if as_of >= replicas.as_of {
@@ -121,6 +127,31 @@ impl Topology {
                 self.changed.send_replace(());
             }
         }
+    }
+
+    fn remember(&mut self, topic: &TopicInfo) {
+        self.descriptions += 1;
+        let known = self.topics.entry(topic.id).or_insert_with(|| KnownTopic {
+            name: topic.name.clone(),
+            created_at: topic.created_at,
+            since: Instant::now(),
+            last_description: 0,
+        });
+        known.last_description = self.descriptions;
+        if self.topics.len() >= KNOWN_TOPICS_MAX {
+            self.forget_stale_topics();
+        }
+    }
+
+    /// A client is not told of every deletion. If a forgotten topic is still in use, the next request looks it up again,
+    /// and accepts whichever topic then has its ID.
+    fn forget_stale_topics(&mut self) {
+        let mut descriptions: Vec<u64> = self.topics.values().map(|known| known.last_description).collect();
+        descriptions.sort_unstable();
+        let oldest_kept = descriptions[descriptions.len() - TOPICS_MAX];
+        self.topics.retain(|_, known| known.last_description >= oldest_kept);
+        self.leaders.retain(|(topic, _), _| self.topics.contains_key(topic));
+        self.replicas.retain(|(topic, _), _| self.topics.contains_key(topic));
     }
 
     /// Notes that `refused_by` does not lead the partition, and which leader it named.
@@ -346,6 +377,25 @@ mod tests {
         assert_eq!(replicas(&topology), [(3, false), (1, true)]);
         topology.forget_partitions(TOPIC);
         assert_eq!(replicas(&topology), []);
+    }
+
+    #[test]
+    fn at_the_limit_the_topics_that_were_described_last_are_kept() {
+        let mut topology = Topology::default();
+        let in_use = answer(5, Some(1), 4);
+        let mut temporary = in_use.topics[0].clone();
+        let first = PartitionId { topic: TopicId(100), index: 0 };
+        for id in 0..KNOWN_TOPICS_MAX as u64 - 1 {
+            if id % 1_000 == 0 {
+                topology.merge_topics(&in_use);
+            }
+            temporary.id = TopicId(first.topic.0 + id);
+            topology.merge_topic(&temporary);
+        }
+        assert_eq!([topology.topics.len(), topology.leaders.len(), topology.replicas.len()], [TOPICS_MAX; 3]);
+        assert_eq!(topology.place(first).to_string(), "partition 0");
+        assert_eq!(leader(&topology), Some(1));
+        assert!(topology.leader(temporary.id, 0).is_some());
     }
 
     #[test]

@@ -147,12 +147,13 @@ impl FetchTask {
         let (router, max_bytes) = (self.client.router(), settings.bytes as u32);
         let fetch = |serve_from| ParkedFetch { number: 0, topic, partition, offset, max_bytes, serve_from };
         loop {
-            let deadline = Instant::now() + attempt_timeout(self.client.timeout());
+            let attempt = attempt_timeout(self.client.timeout());
+            let deadline = Instant::now() + attempt;
             let Some(choice) = &mut self.choice else {
-                let (_, leader) = router.leader_connection(topic, partition, deadline).await.ok()?;
+                let (_, leader) = router.leader_connection(topic, partition, attempt, deadline).await.ok()?;
                 return leader.park(fetch(ServeFrom::Leader)).await;
             };
-            let replica = router.replica_connection(topic, partition, choice, deadline).await?;
+            let replica = router.replica_connection(topic, partition, choice, attempt, deadline).await?;
             match timeout(SILENCE_MAX, replica.park(fetch(ServeFrom::AnyReplica))).await {
                 Ok(found) => return found,
                 Err(_) => choice.was_silent(Instant::now()),

@@ -307,7 +307,8 @@ impl PartitionTask {
             let deadline = active_clock::timer(self.first_deadline()?);
             let router = self.shared.client.router();
             self.tried_epoch = router.topology().leader_epoch(self.shared.topic, self.partition);
-            match router.leader_connection(self.shared.topic, self.partition, deadline).await {
+            let timeout = attempt_timeout(self.delivery_timeout());
+            match router.leader_connection(self.shared.topic, self.partition, timeout, deadline).await {
                 Ok(route) => self.route = Some(route),
                 Err(CallFailure::Refused(refusal)) if refusal.code == ErrorCode::TopicDeleted => {
                     self.route = None;

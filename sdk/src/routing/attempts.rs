@@ -8,7 +8,7 @@ use quorate_protocol::ApiError;
 use super::Call;
 use crate::{active_clock, backoff::Backoff, connection::CallFailure, error::Error, place::Place};
 
-pub(super) const ATTEMPT_TIMEOUT_MAX: Duration = Duration::from_secs(4);
+const ATTEMPT_TIMEOUT_MAX: Duration = Duration::from_secs(4);
 
 /// Returns the timeout of one attempt, given the operation's `timeout`. It is short enough to leave time for other
 /// nodes.

@@ -8,7 +8,7 @@ use quorate_protocol::{ApiError, ErrorCode, TopicSelector, TopicsRequest, Topics
 use tokio::time::timeout_at;
 
 use super::Router;
-use crate::connection::CallFailure;
+use crate::{connection::CallFailure, topology::KNOWN_TOPICS_MAX};
 
 /// The number of nodes queried in parallel. One node may be partitioned from the others without noticing; two rarely
 /// are.
@@ -36,6 +36,10 @@ impl Router {
             return Refreshed::Continue;
         }
         let outcome = self.ask_several(topic, deadline.min(asked_at + REFRESH_TIMEOUT)).await;
+        if refreshed.len() >= KNOWN_TOPICS_MAX {
+            // The entries only save the waiting calls a refresh of their own.
+            refreshed.clear();
+        }
         match outcome {
             Refreshed::Continue => refreshed.insert(topic, Instant::now()),
             Refreshed::Gone(_) => refreshed.remove(&topic),

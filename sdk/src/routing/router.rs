@@ -15,7 +15,7 @@ use quorate_protocol::{ApiError, ErrorCode, TopicInfo};
 use tarpc::{client::RpcError, context::Context};
 use tokio::sync::{OnceCell, Semaphore};
 
-use super::{Refreshed, ReplicaChoice, attempts::Attempts, recent::Recent};
+use super::{Refreshed, ReplicaChoice, attempt_timeout, attempts::Attempts, recent::Recent};
 use crate::{
     active_clock,
     connection::{CallFailure, Connection, NodeApi},
@@ -250,6 +250,7 @@ impl Router {
         Fut: Future<Output = Result<Result<T, ApiError>, RpcError>>,
     {
         let wait = call.wait;
+        let timeout = attempt_timeout(call.timeout);
         let mut call = call;
         call.place.get_or_insert_with(|| self.topology().place(PartitionId { topic, index: partition }));
         let mut attempts = Attempts::new(call);
@@ -267,7 +268,7 @@ impl Router {
             let tried = match &asked {
                 Some(replica) => {
                     let deadline = attempts.attempt_deadline(Duration::ZERO);
-                    match self.topic_connection(topic, replica.node, &replica.address, deadline).await {
+                    match self.topic_connection(topic, replica.node, &replica.address, timeout, deadline).await {
                         Ok(connection) => connection.call(attempts.attempt_deadline(wait), &request).await,
                         Err(failure) => Err(failure),
                     }
@@ -325,17 +326,19 @@ impl Router {
         failure
     }
 
+    /// A connection to the leader. `timeout` is that of one attempt, so that time is left for another leader.
     pub(crate) async fn leader_connection(
         &self,
         topic: TopicId,
         partition: PartitionIndex,
+        timeout: Duration,
         deadline: Instant,
     ) -> Result<(NodeId, Connection), CallFailure> {
         let leader = self.topology().leader(topic, partition);
         let Some((node, address)) = leader else {
             return Err(no_leader(partition));
         };
-        match self.topic_connection(topic, node, &address, deadline).await {
+        match self.topic_connection(topic, node, &address, timeout, deadline).await {
             Ok(connection) => Ok((node, connection)),
             Err(failure) => Err(self.note_failure(topic, partition, node, failure)),
         }
@@ -348,10 +351,11 @@ impl Router {
         topic: TopicId,
         partition: PartitionIndex,
         choice: &mut ReplicaChoice,
+        timeout: Duration,
         deadline: Instant,
     ) -> Option<Connection> {
         let replica = choice.pick(&self.topology().replicas(topic, partition), Instant::now())?;
-        self.topic_connection(topic, replica.node, &replica.address, deadline).await.ok()
+        self.topic_connection(topic, replica.node, &replica.address, timeout, deadline).await.ok()
     }
 
     /// The connection to a node for requests that name a topic by its ID.
@@ -360,6 +364,7 @@ impl Router {
         topic: TopicId,
         node: NodeId,
         address: &Address,
+        timeout: Duration,
         deadline: Instant,
     ) -> Result<Connection, CallFailure> {
         let connection = match self.separates_groups.load(Ordering::Relaxed) && self.coordinators.get() == Some(&topic)
@@ -367,7 +372,7 @@ impl Router {
             true => self.pool.get_second(address, node, deadline).await?,
             false => self.pool.get(address, Some(node), deadline).await?,
         };
-        self.confirm_topic(connection, topic, deadline).await
+        self.confirm_topic(connection, topic, timeout, deadline).await
     }
 
     pub(super) async fn connection(&self, address: &Address, deadline: Instant) -> Result<Connection, CallFailure> {
