@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::{Client, Departure, NodeId, NodeState, TopicConfig, TopicName};
+use quorate::{Client, Compression, Departure, NodeId, NodeState, ProducerRecord, Record, TopicConfig, TopicName};
 use quorate_chaos_tests::harness::{
     Cluster, Node, NodeKind, WayIn, Writers, assert_exactly_once, connect, create_topic, until, wait_until_healthy,
 };
@@ -197,6 +197,43 @@ async fn a_node_with_a_corrupt_store_exits_only_for_a_rejoin_that_will_be_grante
     wait_for_condition(&others, "then restart this node if it is still running").await;
     assert!(cluster.nodes[2].unexpected_exit().is_none());
     assert_eq!(cluster.nodes[2].exited(WITHIN).await.code(), Some(1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_is_being_removed_does_not_exit_for_a_rejoin() {
+    if is_real_time() {
+        return;
+    }
+    // The limit makes the removal last, because the restart below leaves many entries to be read from disk.
+    let settings = [("QUORATE_RAFT__CATCH_UP_BYTES_PER_SECOND", "64KiB")];
+    let mut cluster = Cluster::start_with(NodeKind::Simulated, 3, &settings).await;
+    let client = connect(&cluster.nodes[0].client_address(), WITHIN).await;
+    let topic = cluster.create_topic(&client, "orders", 1).await;
+    let producer = client.producer(&topic).compression(Compression::None).build().await.unwrap();
+    for _ in 0..150 {
+        let record = Record::new(vec![7; 16 << 10], 0);
+        producer.send(ProducerRecord { partition: Some(0), record }).await.unwrap().await.unwrap();
+    }
+    cluster.wait_until_replicas_agree(&client, &topic).await;
+    for node in &mut cluster.nodes {
+        node.stop().await;
+        node.start();
+    }
+    cluster.start_another(WayIn::Join(cluster.nodes[0].peer_address()));
+    cluster.wait_until_up().await;
+    client.remove_node(NodeId(3), Some(Departure::Serving)).await.unwrap();
+    let leaving = connect(&cluster.nodes[2].client_address(), WITHIN).await;
+    let knows_of_removal = async || match leaving.cluster_info().await {
+        Ok(info) if info.answered_by == NodeId(3) && info.nodes[2].leaving.is_some() => Ok(()),
+        other => Err(format!("{other:?}")),
+    };
+    until("node 3 knows of its removal", WITHIN, knows_of_removal).await;
+
+    cluster.nodes[2].set_faults(NodeFaults { store_is_corrupt: true, ..NodeFaults::default() }).unwrap();
+    cluster.create_topic(&client, "later", 1).await;
+    cluster.nodes[2].exited(4 * WITHIN).await;
+    let log = cluster.nodes[2].log();
+    assert!(log.contains("Corruption") && !log.contains("rejoins the cluster"), "{}", cluster.nodes[2].log_tail());
 }
 
 fn mount_logs_of_node_2(node: &Node) {
