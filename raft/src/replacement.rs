@@ -28,8 +28,8 @@ use crate::{
     types::{LogId, Members, StoredMembership, TypeConfig},
 };
 
-/// A learner becomes a voter once it lacks at most this many committed entries. It gets them before the change is
-/// committed, and uncommitted entries are on their way to all replicas.
+/// A learner becomes a voter once it lacks at most this many committed entries. A majority of the new voters has
+/// them before the change is committed, and uncommitted entries are on their way to all replicas.
 const LAG_MAX: u64 = 64;
 /// A replica that has not responded for this long may be dead: several heartbeats.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
