@@ -19,7 +19,7 @@ pub(crate) mod run;
 pub(crate) mod simulate;
 pub(crate) mod verify_lines;
 
-use std::{future::Future, io, path::Path, process::ExitCode};
+use std::{future::Future, io, path::Path, process::ExitCode, time::Duration};
 
 use quorate_chaos_tests::{chaos::Outcome, harness::NodeKind};
 use tokio::signal::unix::{SignalKind, signal};
@@ -30,6 +30,9 @@ const INCONCLUSIVE: u8 = 3;
 
 /// The exit code if the program could not do its work. It says nothing about the cluster.
 const CANNOT: u8 = 4;
+
+/// How long the program waits for blocking tasks after its work. A client that hangs must not prevent the exit.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The exit code of an outcome.
 fn exit_code(outcome: Outcome) -> ExitCode {
@@ -45,7 +48,7 @@ fn block_on<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     let filter = EnvFilter::try_from_env("QUORATE_LOG_FILTER").unwrap_or_else(|_| EnvFilter::new("off"));
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr).with_ansi(false).init();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    runtime.block_on(async {
+    let done = runtime.block_on(async {
         let mut terminated = signal(SignalKind::terminate())?;
         tokio::select! {
             done = work => return done,
@@ -53,7 +56,9 @@ fn block_on<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
             _ = terminated.recv() => {}
         }
         Err(io::Error::new(io::ErrorKind::Interrupted, "interrupted"))
-    })
+    });
+    runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
+    done
 }
 
 /// Runs a measurement on a new cluster with nodes of this kind. Its files may be below the given directory.

@@ -2,7 +2,8 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError},
+    thread,
     time::{Duration, Instant},
 };
 
@@ -28,6 +29,8 @@ const POLL_INTERVAL_MAX_MS: &str = "10000";
 const LIFE_MS: (u64, u64) = (4_000, 15_000);
 /// A member commits after one in this many polls, and when there is nothing more to read.
 const COMMIT_ONCE_IN: u64 = 4;
+/// How often a member that is closing checks whether it has finished.
+const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Changes of a member's assignment, with their times: the new partitions, or `None` if it has lost them.
 #[derive(Default)]
@@ -65,10 +68,12 @@ pub(super) fn start(process: Process, place: u32) -> JoinHandle<()> {
             // A static member does not leave the group when it exits. So to the group it is as if it were killed, and
             // the next one may come back in its place.
             let instance = random.chance(1, 2).then(|| format!("member-{place}"));
-            match join(&process, instance.as_deref()) {
-                Ok(consumer) => live(&process, &consumer, instance.is_some(), Instant::now() + life),
+            let consumer = match join(&process, instance.as_deref()) {
+                Ok(consumer) => consumer,
                 Err(error) => return process.defects.add(format!("a Kafka consumer cannot be started: {error}")),
-            }
+            };
+            live(&process, &consumer, instance.is_some(), Instant::now() + life);
+            close(consumer);
             if process.is_stopped() {
                 return;
             }
@@ -114,6 +119,28 @@ fn live(process: &Process, consumer: &BaseConsumer<Changes>, is_killed: bool, un
     }
     if !is_killed {
         commit(process, consumer, &mut read);
+    }
+}
+
+/// Closes the consumer, and waits until it has no more requests for the cluster. If that never happens, the workload
+/// reports a member that does not stop.
+///
+/// Dropping the consumer is not enough. A poll during the close may handle a rebalance event, and librdkafka never
+/// returns from the assignment call if the close ends at that moment
+/// (<https://github.com/confluentinc/librdkafka/issues/4884>). So the polls run on a thread that nothing waits for.
+fn close(consumer: BaseConsumer<Changes>) {
+    if let Err(error) = consumer.close_queue() {
+        return tracing::debug!(%error, "a consumer cannot be closed");
+    }
+    let consumer = Arc::new(consumer);
+    let polled = Arc::clone(&consumer);
+    thread::spawn(move || {
+        while !polled.closed() {
+            polled.poll(CLOSE_POLL_INTERVAL);
+        }
+    });
+    while !consumer.closed() {
+        thread::sleep(CLOSE_POLL_INTERVAL);
     }
 }
 
