@@ -28,8 +28,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 ///
 /// openraft logs a warning for every heartbeat to a node that is down; `quorate cluster health` already shows such
 /// nodes. tarpc opens an `info` span for each request, which is never printed but costs about 3% of a busy node's CPU
-/// time.
-const FILTER_DEFAULT: &str = "info,openraft=error,tarpc=error";
+/// time. Its only error is a bare `DeadlineExceeded` for each request that times out, which the caller handles.
+const FILTER_DEFAULT: &str = "info,openraft=error,tarpc=off";
 
 /// The exit code of a node that was removed as dead, was removed before it started, or is running in another process.
 /// Service managers should not restart it.

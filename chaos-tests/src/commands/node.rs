@@ -75,8 +75,8 @@ fn serve(args: Arguments) -> Result<(), Box<dyn std::error::Error>> {
     let flags = flags.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect();
     let sources = Sources { flags, ..Sources::default() };
     let (Loaded { config, .. }, extended) = NodeConfig::load_extended(&sources.with_process_environment())?;
-    let filter =
-        EnvFilter::try_from_env("QUORATE_LOG_FILTER").unwrap_or_else(|_| EnvFilter::new("info,openraft=error"));
+    let filter = EnvFilter::try_from_env("QUORATE_LOG_FILTER")
+        .unwrap_or_else(|_| EnvFilter::new("info,openraft=error,tarpc=off"));
     let log = || LogLines(io::stderr());
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(log).with_ansi(false).init();
     let faults = Watched::start(config.data_dir.join(FAULTS));
