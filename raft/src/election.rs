@@ -154,7 +154,7 @@ impl RaftReplica {
             // leader, or run version 0.1.0, reject the first attempt. The second attempt is a leadership transfer, which
             // they accept.
             drop(tokio::time::timeout(TRIGGER_MAX, self.raft().trigger().elect(false)).await);
-            tokio::time::sleep(FIRST_TRY).await;
+            tokio::time::sleep(self.transport().extended(FIRST_TRY)).await;
             let now = self.ballot();
             if now.is_elected() || now.candidate() != self.id() {
                 return;

@@ -38,7 +38,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
 impl RaftReplica {
     /// Transfers leadership to the voter with the most complete log, if one is caught up. Returns true if another
-    /// replica is known to lead afterward. Waits at most four seconds.
+    /// replica is known to lead afterward. Waits at most four seconds, extended by the measured delays.
     ///
     /// The leader accepts no proposals during the transfer; proposers receive a retryable error.
     pub async fn hand_over(&self) -> bool {
@@ -76,7 +76,8 @@ impl RaftReplica {
     /// Runs a transfer in its own task. If it ended with a cancelled caller, a failure would go unnoticed, and this
     /// replica would remain a leader that accepts no proposals.
     pub(crate) fn start_transfer(&self, to: ReplicaId) -> JoinHandle<bool> {
-        let transfer = transfer(self.raft().clone(), self.id(), to, self.abdicated().clone());
+        let timeout = self.transport().extended(HAND_OVER_MAX);
+        let transfer = transfer(self.raft().clone(), self.id(), to, self.abdicated().clone(), timeout);
         let notes = self.notes().clone();
         tokio::spawn(async move {
             let handed_over = transfer.await;
@@ -158,6 +159,7 @@ async fn transfer(
     us: ReplicaId,
     to: ReplicaId,
     abdicated: Arc<AtomicU64>,
+    timeout: Duration,
 ) -> bool {
     let mut metrics = raft.metrics();
     let term = metrics.borrow_watched().current_term;
@@ -172,7 +174,7 @@ async fn transfer(
             }
         }
     };
-    if tokio::time::timeout(HAND_OVER_MAX, handed).await.is_ok() {
+    if tokio::time::timeout(timeout, handed).await.is_ok() {
         return true;
     }
     let metrics = raft.metrics();

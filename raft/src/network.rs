@@ -101,7 +101,9 @@ impl RaftNetworkV2<TypeConfig> for Network {
                 Pipeline::open(self.lanes.clone(), Lane::Heartbeat, stream::iter([request])).await?.next().await;
             reply.unwrap_or_else(|| Err(unreachable(io::Error::other("the session closed without a response"))))
         };
-        tokio::time::timeout(self.heartbeat_timeout, exchange).await.map_err(unreachable)?
+        tokio::time::timeout(self.lanes.transport.extended(self.heartbeat_timeout), exchange)
+            .await
+            .map_err(unreachable)?
     }
 
     fn stream_append<'s, S>(&'s mut self, input: S, option: RPCOption) -> BoxFuture<'s, Result<Replies<'s>, Rpc>>
@@ -165,7 +167,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
         _: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, Rpc> {
         let call = codec::encode_call(&Call::Transfer(request));
-        let answer = self.lanes.transport.call(self.lanes.route, call, TRANSFER_TIMEOUT).await.map_err(unreachable)?;
+        let timeout = self.lanes.transport.extended(TRANSFER_TIMEOUT);
+        let answer = self.lanes.transport.call(self.lanes.route, call, timeout).await.map_err(unreachable)?;
         match codec::decode_transfer_response(answer).map_err(unreachable)? {
             Ok(()) => Ok(Ok(())),
             Err(reason) => {

@@ -383,7 +383,7 @@ impl RaftReplica {
             if 2 * voters.iter().filter(is_there).count() > voters.len() {
                 return Ok(true);
             }
-            let left = MAJORITY_WITHIN.saturating_sub(asked.elapsed());
+            let left = self.transport().extended(MAJORITY_WITHIN).saturating_sub(asked.elapsed());
             match tokio::time::timeout(left, metrics.changed()).await {
                 Ok(changed) => changed.map_err(|_| StepError::Stopped("it is shutting down".to_owned()))?,
                 Err(_) => return Ok(false),

@@ -376,7 +376,8 @@ impl RaftReplica {
     /// # Errors
     /// When this replica does not lead, or no majority responds.
     pub async fn linearize(&self) -> Result<(), ProposeError> {
-        let read_index = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(self.read_timeout);
+        let timeout = self.transport.extended(self.read_timeout);
+        let read_index = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(timeout);
         match self.raft.ensure_linearizable(read_index).await {
             Ok(_) => Ok(()),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {

@@ -64,4 +64,9 @@ pub trait PeerTransport: Debug + Send + Sync + 'static {
 
     /// Sends one request and waits for the response, at most for `deadline`.
     fn call(&self, route: Route, request: Bytes, deadline: Duration) -> BoxFuture<'_, Result<Bytes, PeerUnreachable>>;
+
+    /// Extends the timeout of a wait for other nodes by the delays that the transport has measured.
+    fn extended(&self, timeout: Duration) -> Duration {
+        timeout
+    }
 }

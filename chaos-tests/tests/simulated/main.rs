@@ -8,6 +8,7 @@ mod addresses;
 mod archive;
 mod damage;
 mod disk_space;
+mod distance;
 mod drain;
 mod erasure;
 mod groups;

@@ -186,6 +186,7 @@ impl Cluster {
         let config = self.config().clone();
         let clock = Arc::new(SharedClock::new(environment.clock, &environment.store));
         environment.clock = clock.clone();
+        let delays = transport.delays.clone();
         let member = Arc::new(Member {
             is_new: metadata.state().node(identity.node).is_none(),
             indexing: parking_lot::Mutex::default(),
@@ -199,15 +200,16 @@ impl Cluster {
             net: self.net.clone(),
             directory: transport.directory.clone(),
             rpc: transport.rpc.clone(),
+            delays: delays.clone(),
             transport,
             metadata: Arc::new(metadata),
             is_current: AtomicBool::new(false),
             cleaner: Cleaner::default(),
             has_caught_up: AtomicBool::new(false),
-            peer_statuses: PeerStatusTable::default(),
+            peer_statuses: PeerStatusTable::new(delays.clone()),
             peer_details: PeerDetails::new(),
             clock,
-            detector: FailureDetector::default(),
+            detector: FailureDetector::new(delays),
             healing: self.healing.clone(),
             task_conditions: TaskConditions::default(),
             client_slots,

@@ -49,7 +49,10 @@ impl Member {
         let ask = async |node: NodeId| match node {
             _ if node == self.identity.node => Some(is_done_here.clone()),
             _ if down.contains(&node) => None,
-            _ => timeout(CALL_TIMEOUT, self.ask_to_erase(node, partition, index)).await.ok().flatten(),
+            _ => timeout(self.delays.extended(CALL_TIMEOUT), self.ask_to_erase(node, partition, index))
+                .await
+                .ok()
+                .flatten(),
         };
         let mut unerased = Unerased::default();
         for (node, is_done) in nodes.iter().zip(join_all(nodes.iter().map(|node| ask(*node))).await) {
@@ -65,9 +68,10 @@ impl Member {
     /// Returns `None` if the node does not respond.
     async fn ask_to_erase(&self, node: NodeId, partition: PartitionId, index: u64) -> Option<Result<bool, String>> {
         let peer = self.rpc.get(node).await.ok().filter(|peer| peer.version >= SINCE)?;
+        let context = within(self.delays.extended(CALL_TIMEOUT));
         match peer.version {
-            REASONS_SINCE.. => peer.try_erase(within(CALL_TIMEOUT), partition, index).await.ok(),
-            _ => peer.erase(within(CALL_TIMEOUT), partition, index).await.ok().map(Ok),
+            REASONS_SINCE.. => peer.try_erase(context, partition, index).await.ok(),
+            _ => peer.erase(context, partition, index).await.ok().map(Ok),
         }
     }
 }

@@ -28,7 +28,7 @@ use crate::{
         peer_details::PeerDetails, peer_status::PeerStatusTable,
     },
     identity::Identity,
-    peers::{Dialer, Directory, Keyring, NodeStatus, NodeTransport, RpcPool, VersionedStatus},
+    peers::{Delays, Dialer, Directory, Keyring, NodeStatus, NodeTransport, RpcPool, VersionedStatus},
     registry::{Cleaner, Replicas},
 };
 
@@ -53,6 +53,8 @@ pub struct Member {
     pub directory: Arc<Directory>,
     /// The RPC clients for the other nodes.
     pub rpc: Arc<RpcPool>,
+    /// The measured delays, by which timeouts are extended.
+    pub delays: Arc<Delays>,
     pub(crate) transport: Arc<NodeTransport>,
     /// This node's replica of the metadata group.
     pub metadata: Arc<MetadataReplica>,
@@ -198,11 +200,17 @@ impl Member {
             nodes.dedup();
             let count = nodes.len();
             nodes.retain(|node| !self.detector.misses(*node, now));
-            if nodes.len() == count || now >= began + MISSED_WAIT {
+            if nodes.len() == count || now >= began + self.delays.extended(MISSED_WAIT) {
                 return self.fittest(nodes);
             }
             tokio::time::sleep(MISSED_POLL_INTERVAL).await;
         }
+    }
+
+    /// Records the time that a node took to respond on an open connection.
+    pub(crate) fn record_round_trip(&self, node: NodeId, time: Duration) {
+        self.delays.record_round_trip(node, time, Instant::now());
+        self.healing.record_round_trip(node, time);
     }
 
     /// Stops this node if the other nodes credibly report that it was removed.

@@ -57,7 +57,8 @@ async fn candidates(member: &Member, present: &[NodeId], missing: &[NodeId]) -> 
     let mut addresses: BTreeSet<_> = config.seeds.iter().chain(&config.join).cloned().collect();
     addresses.extend(missing.iter().filter_map(|node| member.directory.get(*node)));
     addresses.extend(missing.iter().filter_map(|node| Some(state.node(*node)?.place.peer_address.clone())));
-    let hints = join_all(present.iter().map(|node| timeout(CALL_TIMEOUT, ask(member, *node, missing)))).await;
+    let limit = member.delays.extended(CALL_TIMEOUT);
+    let hints = join_all(present.iter().map(|node| timeout(limit, ask(member, *node, missing)))).await;
     addresses.extend(hints.into_iter().flatten().flatten().flat_map(|hints| hints.into_iter().take(missing.len())));
     for address in present.iter().filter_map(|node| member.directory.get(*node)) {
         addresses.remove(&address);
@@ -69,7 +70,7 @@ async fn candidates(member: &Member, present: &[NodeId], missing: &[NodeId]) -> 
 /// Asks a node for the addresses of the missing nodes.
 async fn ask(member: &Member, node: NodeId, missing: &[NodeId]) -> Option<Vec<Address>> {
     let client = member.rpc.get(node).await.ok().filter(|client| client.version >= ANNOUNCEMENTS_SINCE)?;
-    client.peer_addresses(within(CALL_TIMEOUT), missing.to_vec()).await.ok()
+    client.peer_addresses(within(member.delays.extended(CALL_TIMEOUT)), missing.to_vec()).await.ok()
 }
 
 /// Announces this node at an address. Returns the node that responded.

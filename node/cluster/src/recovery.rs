@@ -154,7 +154,8 @@ async fn outlook_of(
         let partitions = partitions.clone();
         async move {
             let client = member.rpc.get(node).await.map_err(|error| survey_error(node, &error))?;
-            let response = client.survey(crate::peers::within(SURVEY_TIMEOUT), partitions).await;
+            let response =
+                client.survey(crate::peers::within(member.delays.extended(SURVEY_TIMEOUT)), partitions).await;
             let response = response.map_err(|error| survey_error(node, &error))?;
             response.map_err(|error| survey_error(node, &error))
         }
@@ -185,7 +186,8 @@ async fn incomplete_on(member: &Member, node: NodeId, replicas: Vec<ReplicaId>) 
     if client.version < INCOMPLETE_SINCE {
         return Ok(Vec::new());
     }
-    let response = client.incomplete_replicas(crate::peers::within(SURVEY_TIMEOUT), replicas).await;
+    let response =
+        client.incomplete_replicas(crate::peers::within(member.delays.extended(SURVEY_TIMEOUT)), replicas).await;
     response.map_err(|error| survey_error(node, &error))?.map_err(|error| survey_error(node, &error))
 }
 

@@ -45,7 +45,7 @@ async fn register(member: Arc<Member>) {
         levels: member.replicas.environment().levels,
     };
     loop {
-        match execute::anywhere(&member, &command, Instant::now() + REGISTER_TIMEOUT).await {
+        match execute::anywhere(&member, &command, Instant::now() + member.delays.extended(REGISTER_TIMEOUT)).await {
             Ok((MetadataReply::NodeRegistered, index)) => {
                 // Until the entry is applied, this node may not know that the cluster requires authentication.
                 member.metadata.wait_applied(index, METADATA_WAIT_MAX).await;
@@ -82,7 +82,7 @@ pub(crate) async fn register_key(member: Arc<Member>) {
             continue;
         }
         let command = MetadataCommand::SetNodeKey { node, key };
-        match execute::anywhere(&member, &command, Instant::now() + REGISTER_TIMEOUT).await {
+        match execute::anywhere(&member, &command, Instant::now() + member.delays.extended(REGISTER_TIMEOUT)).await {
             Ok((MetadataReply::NodeKeySet, _)) => return,
             Ok((reply, _)) => {
                 tracing::error!(?reply, "cannot register the key of this node");

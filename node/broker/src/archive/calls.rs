@@ -23,6 +23,8 @@ use crate::{locate::find, transaction_service::hold::BEGIN_TIMEOUT_MAX};
 /// The time that leaders have to confirm their state, and the timeout of a request for it.
 const CONFIRM_TIMEOUT: Duration = Duration::from_millis(700);
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// The round trips that leaders get in addition. The caller allows more, so that a late response still reaches it.
+const CONFIRM_ROUND_TRIPS: u32 = 3;
 
 /// The encoded rows of groups, by name.
 pub(super) type Groups = BTreeMap<String, Bytes>;
@@ -80,7 +82,8 @@ fn has_runs_here(member: &Member, topic: TopicId) -> bool {
 pub(crate) async fn has_runs(member: &Member, topic: TopicId) -> bool {
     let mut others = member.reachable_nodes();
     others.retain(|node| *node != member.identity.node && member.metadata.state().tracks_backup().is_ok());
-    let checks = others.into_iter().map(|node| ask_peer(member, node, Request::CheckNoRuns(topic), CALL_TIMEOUT));
+    let wait = member.delays.extended(CALL_TIMEOUT);
+    let checks = others.into_iter().map(|node| ask_peer(member, node, Request::CheckNoRuns(topic), wait));
     has_runs_here(member, topic) || join_all(checks).await.iter().flatten().any(Result::is_err)
 }
 
@@ -120,6 +123,7 @@ impl ArchiveService {
         request: Request,
         wait: Duration,
     ) -> Result<Response, String> {
+        let wait = member.delays.extended(wait);
         let ask = async {
             if node == member.identity.node {
                 return self.serve(member, request).await;
@@ -156,7 +160,7 @@ impl ArchiveService {
         request: Request,
     ) -> BoxFuture<'a, Result<Response, String>> {
         Box::pin(async move {
-            let deadline = Instant::now() + CONFIRM_TIMEOUT;
+            let deadline = Instant::now() + member.delays.with_round_trips(CONFIRM_TIMEOUT, CONFIRM_ROUND_TRIPS);
             Ok(match request {
                 Request::Client(request) => {
                     // The next round of a deposed leader is before all points of its successor, however old they are.

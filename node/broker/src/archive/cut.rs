@@ -24,6 +24,8 @@ use super::{
 /// Markers are held meanwhile.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 const ELECTION_PAUSE: Duration = Duration::from_millis(50);
+/// Measured delays extend that time only up to this, because commits wait for the hold.
+const ELECTION_TIMEOUT_MAX: Duration = Duration::from_secs(2);
 
 /// A cut is repeated this often before the round settles for a partial point. An election takes less time.
 const CUT_ATTEMPTS: u32 = 4;
@@ -120,7 +122,7 @@ impl ArchiveService {
         let transactions = before.topic_named(&TopicName::transactions()).map(|topic| topic.id);
         let holders = if transactions.is_some() && holds { &nodes[..] } else { &[] };
         let holding = self.ask_all(member, holders, Request::Hold(id)).await;
-        let deadline = Instant::now() + ELECTION_TIMEOUT;
+        let deadline = Instant::now() + member.delays.extended(ELECTION_TIMEOUT).min(ELECTION_TIMEOUT_MAX);
 
         let groups = self.offsets(member, &nodes).await;
         // A partition that is created after this has none of the collected offsets and no marker, so it may count as empty.

@@ -250,11 +250,8 @@ impl ArchiveService {
             && member.metadata.state().tracks_backup().is_ok()
         {
             // After a failure, the next round records it.
-            drop(
-                member
-                    .execute(&MetadataCommand::Backup(BackupChange::Point(name.text())), Instant::now() + CALL_TIMEOUT)
-                    .await,
-            );
+            let deadline = Instant::now() + member.delays.extended(CALL_TIMEOUT);
+            drop(member.execute(&MetadataCommand::Backup(BackupChange::Point(name.text())), deadline).await);
         }
         flaw.map_or(Ok(ArchivePoint { hash: hash.to_string(), time_ms: name.time_ms, round, age: Duration::ZERO }), Err)
     }

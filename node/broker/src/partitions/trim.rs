@@ -50,8 +50,8 @@ async fn trim_partition(
     let replica = find_to_change(member, id)?;
     replica.check_leader().map_err(|error| errors::of_proposal(id, &error))?;
     // The topic may have been protected through another node. But the metadata group may need a trim to get disk space.
-    let is_current =
-        member.refresh_metadata(REFRESH_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()) / 2)).await;
+    let half = deadline.saturating_duration_since(Instant::now()) / 2;
+    let is_current = tokio::time::timeout(half, member.refresh_metadata(REFRESH_TIMEOUT)).await.unwrap_or(false);
     if !is_current && !member.knows_full_disk() {
         let message = "cannot check whether the topic is protected, because the metadata leader does not respond; see `quorate cluster health`";
         return Err(ApiError::new(ErrorCode::NotReady, message));

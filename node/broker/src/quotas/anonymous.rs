@@ -96,7 +96,8 @@ pub fn anonymous_clients(member: &Member, usage: &Usage) -> Vec<AnonymousClient>
 pub(crate) async fn all_anonymous_clients(member: &Arc<Member>, usage: &Usage) -> AnonymousClients {
     let others = member.directory.nodes().into_iter().filter(|node| *node != member.identity.node);
     let queries = others.map(|node| async move {
-        let query = timeout(CALL_TIMEOUT, member.rpc.anonymous_clients(node, CALL_TIMEOUT));
+        let limit = member.delays.extended(CALL_TIMEOUT);
+        let query = timeout(limit, member.rpc.anonymous_clients(node, limit));
         (node, query.await.ok().flatten())
     });
     let (mut clients, mut silent) = (anonymous_clients(member, usage), Vec::new());

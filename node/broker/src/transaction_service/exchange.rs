@@ -83,7 +83,7 @@ impl TransactionService {
         // Nothing was written for the producer, whatever the coordinator has saved.
         let unreachable =
             || ApiError::new(ErrorCode::Overloaded, "the coordinator of the transaction is unavailable; try again");
-        timeout(ENLIST_TIMEOUT, attempts).await.ok().flatten().ok_or_else(unreachable)
+        timeout(member.delays.extended(ENLIST_TIMEOUT), attempts).await.ok().flatten().ok_or_else(unreachable)
     }
 
     /// Sends the markers of a transaction, with one request to each node, until all are committed. Returns its number.
@@ -223,7 +223,8 @@ impl TransactionService {
         if node == member.identity.node {
             return self.serve(member, request).await;
         }
-        let (request, wait) = (encode(&request).map_err(unavailable)?, CALL_TIMEOUT + RESPONSE_TIMEOUT);
+        let request = encode(&request).map_err(unavailable)?;
+        let wait = member.delays.extended(CALL_TIMEOUT + RESPONSE_TIMEOUT);
         let response =
             timeout(wait, member.rpc.transaction_call(node, request.into(), wait)).await.map_err(unavailable)?;
         decode(&response.map_err(unavailable)?).map_err(unavailable)?

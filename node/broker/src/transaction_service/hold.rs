@@ -92,8 +92,9 @@ impl TransactionService {
     /// Holds the markers of the coordinators that this node leads. Returns false if some are on their way for too long.
     pub(crate) async fn hold(self: &Arc<Self>, member: &Arc<Member>, id: u64) -> bool {
         let began = Instant::now();
+        let loaded_by = began + member.delays.extended(BEGIN_TIMEOUT_MAX / 3).min(BEGIN_TIMEOUT_MAX);
         let load = |index| async move {
-            self.query(member, index, began + BEGIN_TIMEOUT_MAX / 3, |_| ()).await.map(|()| (index, began.elapsed()))
+            self.query(member, index, loaded_by, |_| ()).await.map(|()| (index, began.elapsed()))
         };
         let (coordinators, times): (Vec<_>, Vec<_>) =
             join_all((0..COORDINATOR_GROUPS).map(load)).await.into_iter().flatten().unzip();

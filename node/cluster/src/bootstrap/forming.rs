@@ -266,7 +266,7 @@ async fn propose_to(cluster: &Arc<Cluster>, rpc: &RpcPool, node: NodeId, formati
         Ok(Err(refused)) => refused.to_string(),
         Err(error) => error.to_string(),
     };
-    rpc.forget(node).await;
+    client.discard();
     Err(refused)
 }
 

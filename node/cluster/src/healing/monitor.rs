@@ -61,7 +61,7 @@ pub(crate) async fn assess_fitness(cluster: Arc<Cluster>, member: Arc<Member>) {
         verdict.update(evidence(&member, &sample, &own, &others), Instant::now());
         (own.fitness, own.cause, own.duration) = (verdict.fitness, verdict.cause.clone(), verdict.since.elapsed());
         let has_just_filled_up =
-            verdict.has_just_filled_up(Instant::now(), member.detector.extended(FULL_DISK_REPORT_DELAY));
+            verdict.has_just_filled_up(Instant::now(), member.delays.extended(FULL_DISK_REPORT_DELAY));
         member.healing.has_just_filled_up.store(has_just_filled_up, Relaxed);
         // Behind a firewall, it may keep the metadata leadership, although no request reaches it.
         let is_unreachable = own.fitness == Fitness::Partitioned && is_behind_firewall(&member);
@@ -106,7 +106,7 @@ fn evidence(member: &Member, sample: &Sample, own: &Vitals, others: &BTreeMap<No
         member.detector.cut_off_from().map(|node| format!("it cannot reach node {node}, although other nodes can"));
     let one_way = || "connections between it and most other nodes can be opened in one direction only".to_owned();
     let cut = is_behind_firewall(member).then(one_way).or(cut);
-    let slow = verdict::slowness(member.identity.node, own, others).filter(|_| {
+    let slow = verdict::slowness(member.identity.node, own, others, |node| member.delays.usual(node)).filter(|_| {
         let fitness = others.iter().map(|(node, vitals)| (*node, vitals.fitness));
         holds::widespread(&member.metadata.state(), fitness.chain([(member.identity.node, Fitness::Slow)])).is_none()
     });

@@ -54,7 +54,7 @@ impl Member {
 
     /// Returns false if no other working node has caught up since its start. One that cannot be asked may have.
     pub async fn has_peer_that_caught_up(&self) -> bool {
-        let limit = self.detector.extended(CAUGHT_UP_TIMEOUT);
+        let limit = self.delays.extended(CAUGHT_UP_TIMEOUT);
         let ask = async |node| {
             let client = self.rpc.get(node).await.ok().filter(|client| client.version >= CAUGHT_UP_SINCE)?;
             client.has_caught_up(within(limit)).await.ok()

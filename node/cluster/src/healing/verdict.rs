@@ -93,7 +93,13 @@ impl Verdict {
 }
 
 /// Describes how node `us` is far slower than most of the others, if it is. Nodes that are all slow have no such result.
-pub(super) fn slowness(us: NodeId, own: &Vitals, others: &BTreeMap<NodeId, Vitals>) -> Option<&'static str> {
+/// `usual` returns the round trip that the distance of another node explains.
+pub(super) fn slowness(
+    us: NodeId,
+    own: &Vitals,
+    others: &BTreeMap<NodeId, Vitals>,
+    usual: impl Fn(NodeId) -> Duration,
+) -> Option<&'static str> {
     let holds_for_most = |holds: &dyn Fn(NodeId, &Vitals) -> bool| {
         let up = || others.iter().filter(|(_, vitals)| vitals.fitness != Fitness::Down);
         // An older build reports no measurements.
@@ -102,7 +108,8 @@ pub(super) fn slowness(us: NodeId, own: &Vitals, others: &BTreeMap<NodeId, Vital
     let responds_slowly = |node, peer: &Vitals| {
         let ours = peer.round_trips.get(&us).max(own.round_trips.get(&node));
         let best = peer.round_trips.iter().filter(|(to, _)| **to != us).map(|(_, time)| *time).min();
-        ours.zip(best).is_some_and(|(ours, best)| *ours > SLOW_ROUND_TRIP.max(best.saturating_mul(SLOW_FACTOR)))
+        let limit = usual(node) + SLOW_ROUND_TRIP;
+        ours.zip(best).is_some_and(|(ours, best)| *ours > limit.max(best.saturating_mul(SLOW_FACTOR)))
     };
     if holds_for_most(&responds_slowly) {
         return Some("it responds far more slowly than the other nodes");

@@ -23,12 +23,12 @@ use tokio::{
     time::Instant,
 };
 
+use crate::peers::Delays;
+
 /// The time without a ping response after which a node is suspected.
 const SUSPECT_AFTER: Duration = Duration::from_millis(500);
-/// A node whose tasks run later than this on average is overloaded. A ping passes through about ten tasks on the two nodes.
-const LATENESS_TOLERATED: Duration = Duration::from_millis(25);
-/// The greatest factor by which an overloaded node extends its timeouts.
-const EXTENSION_MAX: u32 = 8;
+/// The round trips that are added to it. If a packet is lost, TCP delays all later ones for about that long.
+const SUSPECT_ROUND_TRIPS: u32 = 2;
 /// The number of consecutive refused pings after which a node is suspected sooner, because its process has exited.
 const REFUSED_PINGS_MIN: u32 = 2;
 const SUSPECT_REFUSING_AFTER: Duration = Duration::from_millis(170);
@@ -78,8 +78,7 @@ pub struct FailureDetector {
     changed: watch::Sender<u64>,
     /// Wakes the ping task to ping a node early.
     pub(crate) ping_now: Notify,
-    /// The moving average of the time that this node's tasks wait for a CPU.
-    lateness: Mutex<Duration>,
+    delays: Arc<Delays>,
 }
 
 impl Peer {
@@ -111,21 +110,17 @@ impl Peer {
 }
 
 impl FailureDetector {
+    pub(crate) fn new(delays: Arc<Delays>) -> Self {
+        Self { delays, ..Self::default() }
+    }
+
     fn peers(&self) -> MutexGuard<'_, BTreeMap<NodeId, Peer>> {
         self.peers.lock()
     }
 
-    /// Records how late a timer of this node has run.
-    pub(crate) fn record_lateness(&self, late: Duration) {
-        let (late, mut average) = (late.min(LATENESS_TOLERATED * EXTENSION_MAX), self.lateness.lock());
-        // It falls more slowly than it rises, because load comes in bursts.
-        let weight = if late > *average { 4 } else { 16 };
-        *average = (*average * (weight - 1) + late) / weight;
-    }
-
-    /// Extends a timeout for other nodes while this one is overloaded. They probably are too, and elections would add to the load.
-    pub(crate) fn extended(&self, timeout: Duration) -> Duration {
-        timeout.mul_f64(self.lateness.lock().div_duration_f64(LATENESS_TOLERATED).max(1.0))
+    /// Returns the time without a response after which a node is suspected.
+    fn timeout(&self, node: NodeId) -> Duration {
+        self.delays.with_round_trips_to(node, SUSPECT_AFTER, SUSPECT_ROUND_TRIPS)
     }
 
     /// Returns the nodes that this node suspects.
@@ -155,14 +150,15 @@ impl FailureDetector {
 
     /// Returns the nodes that have just opened a connection. They are running, even if they still count as down.
     pub(crate) fn expected(&self, now: Instant) -> Vec<NodeId> {
-        let is_expected = |peer: &Peer| peer.connected.is_some_and(|at| now.duration_since(at) < EXPECTED_FOR);
+        let expected_for = self.delays.extended(EXPECTED_FOR);
+        let is_expected = |peer: &Peer| peer.connected.is_some_and(|at| now.duration_since(at) < expected_for);
         self.peers().iter().filter(|(_, peer)| is_expected(peer)).map(|(node, _)| *node).collect()
     }
 
     /// Returns true if a node is silent, or has not responded since one of its connections broke. This is known seconds
     /// before the node counts as down.
     pub(crate) fn misses(&self, node: NodeId, now: Instant) -> bool {
-        self.peers().get(&node).is_some_and(|peer| peer.doubted || peer.is_silent(now, self.extended(SUSPECT_AFTER)))
+        self.peers().get(&node).is_some_and(|peer| peer.doubted || peer.is_silent(now, self.timeout(node)))
     }
 
     /// Returns false if a ping must be ignored, because this node cannot open a connection to its sender. Both nodes then
@@ -217,12 +213,13 @@ impl FailureDetector {
         if !ours.contains(&node) {
             return false;
         }
+        let report_age_max = self.delays.with_round_trips(REPORT_AGE_MAX, 1);
         let peers = self.peers();
         let agrees = |voter: &&NodeId| {
             **voter == us
                 || !ours.contains(*voter)
                     && peers.get(*voter).is_some_and(|peer| {
-                        peer.suspects.contains(&node) && now.duration_since(peer.reported) < REPORT_AGE_MAX
+                        peer.suspects.contains(&node) && now.duration_since(peer.reported) < report_age_max
                     })
         };
         let majority = |voters: &Members| {
@@ -265,9 +262,9 @@ impl FailureDetector {
                 peer.responded = now;
             }
         }
-        let (before, timeout) = (self.suspects(), self.extended(SUSPECT_AFTER));
+        let before = self.suspects();
         let suspect = |(node, peer): (&NodeId, &mut Peer)| {
-            let is_silent = peer.is_silent(now, timeout);
+            let is_silent = peer.is_silent(now, self.timeout(*node));
             if is_silent {
                 peer.responses = 0;
             }
@@ -297,7 +294,7 @@ impl FailureDetector {
         let due = peers.iter_mut().filter(|(node, peer)| peer.waiting < PINGS_MAX && ours(**node, peer));
         due.map(|(node, peer)| {
             peer.waiting += 1;
-            (*node, now.duration_since(peer.responded) < self.extended(SUSPECT_AFTER))
+            (*node, now.duration_since(peer.responded) < self.timeout(*node))
         })
         .collect()
     }

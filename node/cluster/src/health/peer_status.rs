@@ -17,16 +17,22 @@ use quorate_cluster_config::{NodeId, PartitionId, ReplicaId};
 use quorate_protocol::ReplicaRole;
 use tokio::time::Instant;
 
-use crate::peers::{LeaderHint, NodeReport, NodeStatus, ReplicaStatus, VersionedStatus};
+use crate::peers::{Delays, LeaderHint, NodeReport, NodeStatus, ReplicaStatus, VersionedStatus};
 
 /// The time without a response after which a node counts as down.
 const DOWN_AFTER: Duration = Duration::from_secs(2);
+/// The round trips that are added to it, so that a broken connection can be replaced in time.
+const DOWN_ROUND_TRIPS: u32 = 4;
 
 /// The last status of another node.
 #[derive(Debug)]
 struct LastStatus {
     /// The time at which it arrived, or at which the node last reported no change.
     at: Instant,
+    /// The time at which that response was requested.
+    requested: Instant,
+    /// The time at which the node counts as down, unless it responds again.
+    down_at: Instant,
     version: u64,
     status: Arc<NodeStatus>,
     /// The places of its replicas, sorted by partition. After a leader change, clients ask for all of them at once.
@@ -35,7 +41,7 @@ struct LastStatus {
 
 impl LastStatus {
     fn is_up(&self) -> bool {
-        self.at.elapsed() < DOWN_AFTER
+        Instant::now() < self.down_at
     }
 
     fn replicas_of(&self, partition: PartitionId) -> impl Iterator<Item = &ReplicaStatus> {
@@ -66,17 +72,26 @@ pub struct PeerStatusTable {
     /// The number of times that a node has reported a change in the replicas that it leads.
     elected: AtomicU64,
     reports: RwLock<BTreeMap<NodeId, Reported>>,
+    delays: Arc<Delays>,
 }
 
 impl PeerStatusTable {
+    pub(crate) fn new(delays: Arc<Delays>) -> Self {
+        Self { delays, ..Self::default() }
+    }
+
+    fn down_after(&self, node: NodeId) -> Duration {
+        self.delays.with_round_trips_to(node, DOWN_AFTER, DOWN_ROUND_TRIPS)
+    }
+
     /// Returns true if the node has responded to a status request recently.
     pub fn is_up(&self, node: NodeId) -> bool {
         self.read().get(&node).is_some_and(LastStatus::is_up)
     }
 
-    /// Reads a node's last status and its arrival time.
+    /// Reads a node's last status and the time at which it was requested.
     pub(crate) fn with_status<T>(&self, node: NodeId, read: impl FnOnce(Instant, &NodeStatus) -> T) -> Option<T> {
-        self.read().get(&node).map(|last| read(last.at, &last.status))
+        self.read().get(&node).map(|last| read(last.requested, &last.status))
     }
 
     /// Returns a counter that changes whenever a node reports that it leads different partitions, or in another term.
@@ -116,7 +131,7 @@ impl PeerStatusTable {
     /// Returns the last reports of the nodes that are up. Nodes of older builds send none.
     pub(crate) fn reports(&self) -> BTreeMap<NodeId, Reported> {
         let mut reports = self.reports.read().clone();
-        reports.retain(|node, reported| self.is_up(*node) && reported.received.elapsed() < DOWN_AFTER);
+        reports.retain(|node, reported| self.is_up(*node) && reported.received.elapsed() < self.down_after(*node));
         reports
     }
 
@@ -133,14 +148,17 @@ impl PeerStatusTable {
     }
 
     /// Saves a node's response: either a new status, or a confirmation that the last one is unchanged.
-    pub(crate) fn take(&self, node: NodeId, response: VersionedStatus) {
-        let (at, version) = (Instant::now(), response.version);
+    pub(crate) fn take(&self, node: NodeId, requested: Instant, response: VersionedStatus) {
+        let at = Instant::now();
+        let down_at = at + self.down_after(node);
+        let version = response.version;
         let mut statuses = self.statuses.write();
         match response.status {
             Some(status) if status.node == node => {
                 let status = Arc::new(status);
-                let before = statuses
-                    .insert(node, LastStatus { at, version, status: status.clone(), by_partition: OnceLock::new() });
+                let by_partition = OnceLock::new();
+                let last = LastStatus { at, requested, down_at, version, status: status.clone(), by_partition };
+                let before = statuses.insert(node, last);
                 if before.is_none_or(|before| !leaders(&before.status).eq(leaders(&status))) {
                     self.elected.fetch_add(1, Release);
                 }
@@ -149,6 +167,8 @@ impl PeerStatusTable {
             None => {
                 if let Some(last) = statuses.get_mut(&node).filter(|last| last.version == version) {
                     last.at = at;
+                    last.requested = requested;
+                    last.down_at = down_at;
                 }
             }
         }

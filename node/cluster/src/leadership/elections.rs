@@ -2,25 +2,26 @@
 //! longest log first.
 //!
 //! A leader is gone if a majority of the voters' nodes suspects its node, if its node reports that its replica does not
-//! lead, or if it was this node's own replica before a restart. Before a replica stands for election, its node queries
-//! the tails of the other logs: a replica whose log is behind cannot win, and only delays the others.
+//! lead, or if it was this node's own replica before a restart. The replicas then stand in the order of their
+//! [`Rank`], and each node has a limited number of elections in progress.
 
 use std::{
     cell::OnceCell,
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeSet, HashMap},
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
 use futures::future::join_all;
-use quorate_cluster_config::{GroupId, NodeId, PartitionId, ReplicaId};
+use quorate_cluster_config::{NodeId, PartitionId, ReplicaId};
 use quorate_protocol::ReplicaRole;
-use quorate_raft::{Ballot, LogTail, PartitionReplica, RaftReplica, Role, Watcher, last_tick};
+use quorate_raft::{Ballot, PartitionReplica, RaftReplica, Role, Watcher, last_tick};
 use tokio::time::Instant;
 
+use super::ranking::{self, Rank, is_electable};
 use crate::{
     Member,
-    peers::{Fitness, NodeStatus},
+    peers::{Delays, NodeStatus},
     registry::schedule::{Due, RoundRobin},
 };
 
@@ -42,12 +43,17 @@ const TIMEOUTS_WHEN_BEHIND: u32 = 3;
 const WRITES_PER_ELECTION: u32 = 4;
 /// The most time allowed for each of them, so that a disk that hung once does not delay the next election for long.
 const WRITE_TIME_MAX: Duration = Duration::from_secs(2);
-/// A status that arrives this soon after the vote may predate it.
+/// A status that is requested this soon after the vote may predate it.
 const STATUS_AFTER: Duration = Duration::from_millis(450);
 /// The delay before a replica stands for election, per replica ranked ahead of it.
 const RANK_DELAY: Duration = Duration::from_millis(300);
-/// The timeout for the other nodes to report their log tails.
-const TAILS_TIMEOUT: Duration = Duration::from_millis(150);
+/// The round trips that are added to that delay and to [`GRACE`]: one node may notice the loss half a round trip after
+/// the other, and its request for a vote takes another half.
+const NOTICE_ROUND_TRIPS: u32 = 2;
+/// The longest time that a replica waits for a node ahead of it that is busy with other elections.
+const BUSY_WAIT_MAX: Duration = Duration::from_secs(30);
+/// The maximum number of this node's elections in progress. With more, they would time out in the queues of the voters.
+const ELECTIONS_MAX: usize = 256;
 /// The interval between two attempts of one replica; up to [`RETRY_SPREAD`] is added.
 const RETRY: Duration = Duration::from_millis(600);
 const RETRY_SPREAD: Duration = Duration::from_millis(400);
@@ -64,12 +70,14 @@ struct Watch {
     doubt: Option<Instant>,
     /// The time since which its leader has been gone.
     gone: Option<Instant>,
-    /// The number of replicas ranked ahead of this one; `None` until the other nodes have been queried.
-    rank: Option<u32>,
+    /// Its rank, and the time at which the other nodes were queried for it.
+    rank: Option<(Rank, Instant)>,
     /// The additional time that it leaves to the first of them.
     head_start: Duration,
     /// The earliest time of its next attempt.
     next: Instant,
+    /// The time of its last attempt, with this ballot or for it.
+    stood: Option<Instant>,
     /// The number of consecutive terms before this one that had no leader.
     failures: u32,
     /// The time after which an election in this term counts as failed.
@@ -87,6 +95,8 @@ struct Elections {
     outlook: Option<(u64, u64)>,
     heartbeats: RoundRobin,
     suspects_before: Vec<NodeId>,
+    /// For each node, the last time that one of its replicas stood to replace a leader that was gone.
+    progress: HashMap<NodeId, Instant>,
 }
 
 /// Starts elections for this node's replicas whose leaders are gone, until the node stops.
@@ -117,6 +127,7 @@ impl Elections {
             outlook: None,
             heartbeats: RoundRobin::new(HEARTBEAT),
             suspects_before: Vec::new(),
+            progress: HashMap::new(),
         }
     }
 
@@ -156,9 +167,13 @@ impl Elections {
     /// reach a majority.
     fn check_replica(&mut self, member: &Member, replica: &RaftReplica, led: &Led) {
         let (us, now) = (member.identity.node, Instant::now());
-        let watch = self.watched.entry(replica.id()).or_insert_with(|| Watch::new(replica, None, now));
+        let watch = self.watched.entry(replica.id()).or_insert_with(|| Watch::new(replica, None, &member.delays, now));
         if !replica.is_current(&watch.ballot) {
-            *watch = Watch::new(replica, Some(watch), now);
+            let was_waiting = watch.gone.is_some() && watch.ballot.is_elected();
+            *watch = Watch::new(replica, Some(watch), &member.delays, now);
+            if let Some(candidate) = watch.ballot.node().filter(|_| was_waiting) {
+                self.progress.insert(candidate, now);
+            }
         }
         let ballot = &watch.ballot;
         replica.mute(ballot.role == Role::Leader && !member.detector.reaches_majority(us, &ballot.quorums));
@@ -176,63 +191,42 @@ impl Elections {
         };
     }
 
-    /// Ranks the replicas whose leaders are gone, by querying the other nodes for their log tails.
-    async fn rank(&mut self, member: &Arc<Member>) {
-        let suspects = member.detector.suspects();
-        let own = member.healing.fitness().max(Fitness::Recovering);
-        let is_less_fit = |node| matches!(member.fitness_of(node), theirs if theirs > own && theirs != Fitness::Down);
-        let mut asked: BTreeMap<NodeId, Vec<PartitionId>> = BTreeMap::new();
-        let mut unranked: Vec<(ReplicaId, PartitionId)> = Vec::new();
-        for (replica, watch) in self.unsettled().filter(|(_, watch)| watch.gone.is_some() && watch.rank.is_none()) {
-            let Some(partition) = member.replicas.partition_of(replica) else { continue };
-            unranked.push((replica, partition));
-            let others = watch.ballot.voters.values().filter(|node| **node != member.identity.node);
-            for node in others.filter(|node| !suspects.contains(*node) && !is_less_fit(**node)) {
-                asked.entry(*node).or_default().push(partition);
+    /// Ranks the replicas whose leaders are gone.
+    async fn rank(&mut self, member: &Member) {
+        let unranked = self.unsettled().filter(|(_, watch)| watch.gone.is_some() && watch.rank.is_none());
+        let unranked: Vec<_> = unranked.map(|(id, watch)| (id, &watch.ballot)).collect();
+        let ranks = ranking::rank(member, &unranked).await;
+        let now = Instant::now();
+        for (id, rank) in ranks {
+            let Some(watch) = self.watched.get_mut(&id) else { continue };
+            if rank.is_behind && watch.is_candidate(id) {
+                watch.next = watch.next.max(watch.since + watch.election_timeout * TIMEOUTS_WHEN_BEHIND);
             }
-        }
-        if unranked.is_empty() {
-            return;
-        }
-        let responses = join_all(asked.into_iter().map(|(node, partitions)| async move {
-            let tails = tokio::time::timeout(TAILS_TIMEOUT, tails_of(member, node, partitions.clone())).await;
-            (node, partitions.into_iter().zip(tails.unwrap_or_default()).collect::<HashMap<_, _>>())
-        }))
-        .await;
-        let (us, is_unfit) = (member.identity.node, member.healing.fitness().is_unfit());
-        for (id, partition) in unranked {
-            let Some(replica) = member.replicas.running(id) else { continue };
-            let ours = (replica.raft().log_tail(), order(partition, us));
-            let others = responses
-                .iter()
-                .filter_map(|(node, tails)| Some((tails.get(&partition).copied().flatten()?, order(partition, *node))));
-            let is_behind = others.clone().any(|(tail, _)| tail > ours.0);
-            // An unfit node stands last, but it does stand: it may have the only complete log.
-            let before = others.filter(|theirs| *theirs > ours).count() + 2 * usize::from(is_unfit);
-            if let Some(watch) = self.watched.get_mut(&id) {
-                watch.rank = Some(u32::try_from(before).unwrap_or(u32::MAX));
-                if is_behind && !watch.ballot.is_elected() && watch.ballot.candidate() == id {
-                    watch.next = watch.next.max(watch.since + watch.election_timeout * TIMEOUTS_WHEN_BEHIND);
-                }
-            }
+            watch.rank = Some((rank, now));
         }
     }
 
-    /// Starts the elections that are due.
+    /// Starts the elections that are due, as far as [`ELECTIONS_MAX`] allows.
     fn stand(&mut self, member: &Member) {
         let now = Instant::now();
-        for id in &self.unsettled {
-            let Some(watch) = self.watched.get_mut(id) else { continue };
-            let (Some(gone), Some(rank)) = (watch.gone, watch.rank) else { continue };
-            if now < (gone + RANK_DELAY * rank + watch.head_start * rank.min(1)).max(watch.next) {
-                continue;
-            }
-            watch.next = now + RETRY + RETRY_SPREAD.mul_f64(rand::random::<f64>());
+        self.progress.retain(|_, at| now < *at + BUSY_WAIT_MAX);
+        let rank_delay = member.delays.with_round_trips(RANK_DELAY, NOTICE_ROUND_TRIPS);
+        let is_due = |watch: &Watch| watch.due(rank_delay, &self.progress).is_some_and(|due| due <= now);
+        let due = self.unsettled().filter(|(_, watch)| is_due(watch));
+        // First attempts come first, so that elections that cannot succeed do not block the others. Then those for
+        // which the other nodes wait.
+        let mut due: Vec<_> = due.map(|(id, watch)| (watch.failures, watch.stood, watch.place(), id)).collect();
+        due.sort_unstable();
+        let in_progress = self.unsettled().filter(|(id, watch)| watch.is_standing(*id, now)).count();
+        for (.., id) in due.into_iter().take(ELECTIONS_MAX.saturating_sub(in_progress)) {
+            let Some(watch) = self.watched.get_mut(&id) else { continue };
+            watch.stood = Some(now);
+            watch.next = now + member.delays.extended(RETRY) + RETRY_SPREAD.mul_f64(rand::random::<f64>());
             // The others' logs may have grown by the next time.
             watch.rank = None;
-            let Some(replica) = member.replicas.running(*id) else { continue };
+            let Some(replica) = member.replicas.running(id) else { continue };
             let ballot = watch.ballot.clone();
-            tracing::debug!(replica = %replica.raft().id(), term = ballot.term(), "starting an election");
+            tracing::debug!(replica = %id, term = ballot.term(), "starting an election");
             member.elections.fetch_add(1, Relaxed);
             tokio::spawn(async move { replica.raft().stand(&ballot).await });
         }
@@ -269,19 +263,46 @@ impl Elections {
 }
 
 impl Watch {
-    fn new(replica: &RaftReplica, previous: Option<&Self>, now: Instant) -> Self {
+    fn new(replica: &RaftReplica, previous: Option<&Self>, delays: &Delays, now: Instant) -> Self {
         let ballot = replica.ballot();
         let failures = previous
             .filter(|previous| !previous.ballot.is_elected())
             .map_or(0, |previous| previous.failures.saturating_add(u32::from(ballot.term() > previous.ballot.term())));
         let writes = replica.vote_write_time().min(WRITE_TIME_MAX) * WRITES_PER_ELECTION;
         let spread = ELECTION_SPREAD * (1 << failures.min(DOUBLINGS_MAX));
-        let election_timeout = ELECTION_MAX + writes + spread.mul_f64(rand::random());
+        let election_timeout = delays.extended(ELECTION_MAX) + writes + spread.mul_f64(rand::random());
         // The vote is split again unless the first candidate's request arrives before the second stands, even if its writes take
         // twice as long. The write time of an elected ballot may be months old.
         let head_start = if ballot.is_elected() { Duration::ZERO } else { 2 * writes };
+        let is_candidate = !ballot.is_elected() && ballot.candidate() == replica.id();
+        let stood = previous.and_then(|previous| previous.stood).filter(|_| is_candidate);
         let (doubt, gone, rank) = (None, None, None);
-        Self { ballot, since: now, doubt, gone, rank, head_start, next: now, failures, election_timeout }
+        Self { ballot, since: now, doubt, gone, rank, head_start, next: now, stood, failures, election_timeout }
+    }
+
+    /// Returns true if the local replica `id` has asked for votes in this term, and has not won.
+    fn is_candidate(&self, id: ReplicaId) -> bool {
+        !self.ballot.is_elected() && self.ballot.candidate() == id
+    }
+
+    /// Returns true if an election that this task has started for the local replica `id` is in progress. Those of new
+    /// partitions and of transfers do not count, because they must not delay a failover.
+    fn is_standing(&self, id: ReplicaId, now: Instant) -> bool {
+        let until = if self.is_candidate(id) { self.since + self.election_timeout } else { self.next };
+        self.stood.is_some() && now < until
+    }
+
+    fn place(&self) -> Option<u32> {
+        self.rank.as_ref().map(|(rank, _)| rank.place)
+    }
+
+    /// Returns the time at which the replica stands, if its leader is gone. A node ahead of it may have more elections
+    /// than it runs at once, so the wait starts again with each `progress` of such a node.
+    fn due(&self, rank_delay: Duration, progress: &HashMap<NodeId, Instant>) -> Option<Instant> {
+        let (rank, ranked) = self.rank.as_ref()?;
+        let busy = rank.ahead.iter().filter_map(|node| progress.get(node)).max();
+        let waits_from = *busy.unwrap_or(ranked).clamp(ranked, &(*ranked + BUSY_WAIT_MAX));
+        Some((waits_from + rank_delay * rank.place + self.head_start * rank.place.min(1)).max(self.next))
     }
 }
 
@@ -321,28 +342,13 @@ fn is_gone(member: &Member, replica: ReplicaId, watch: &Watch, led: &Led) -> boo
     match ballot.node() {
         Some(_) if lost => true,
         // The leader's node was removed, or is not known here yet.
-        Some(node) if node != us && !member.detector.knows(node) => known >= ELECTION_MAX,
-        Some(_) => doubt.is_some_and(|doubt| doubt.elapsed() >= GRACE),
+        Some(node) if node != us && !member.detector.knows(node) => known >= member.delays.extended(ELECTION_MAX),
+        Some(_) => {
+            doubt.is_some_and(|doubt| doubt.elapsed() >= member.delays.with_round_trips(GRACE, NOTICE_ROUND_TRIPS))
+        }
         // The leader is no longer in the Raft group.
-        None => known >= ELECTION_MAX,
+        None => known >= member.delays.extended(ELECTION_MAX),
     }
-}
-
-/// Returns true if the replica may stand for election. A damaged leader is better than none.
-fn is_electable(member: &Member, replica: ReplicaId, ballot: &Ballot) -> bool {
-    ballot.role != Role::Stopped
-        && ballot.voters.contains_key(&replica)
-        && !(ballot.unfit && has_intact_peer(member, ballot))
-}
-
-/// Returns true if another live node has a voter for which it reports no damage or failure.
-fn has_intact_peer(member: &Member, ballot: &Ballot) -> bool {
-    let suspects = member.detector.suspects();
-    let mut live = ballot.voters.iter().filter(|(_, node)| **node != member.identity.node && !suspects.contains(node));
-    live.any(|(voter, node)| {
-        let is_damaged = |_, status: &NodeStatus| status.replica(*voter).is_some_and(|known| known.failure.is_some());
-        member.peer_statuses.with_status(*node, is_damaged) != Some(true)
-    })
 }
 
 /// Returns true if the replica cannot stand for election until a change is reported: of the replica itself, of the
@@ -371,16 +377,16 @@ enum Report {
     Leads,
     /// It does not lead in that term.
     DoesNotLead,
-    /// No status has arrived since the vote.
+    /// No status is known that is newer than the vote.
     Nothing,
 }
 
 fn report_of(member: &Member, node: NodeId, ballot: &Ballot, since: Instant) -> Report {
-    let report = |at: Instant, status: &NodeStatus| {
+    let report = |requested: Instant, status: &NodeStatus| {
         let leader = status.replica(ballot.candidate());
         match leader.is_some_and(|known| known.role == ReplicaRole::Leader && known.term >= ballot.term()) {
             true => Report::Leads,
-            false if at < since + STATUS_AFTER => Report::Nothing,
+            false if requested < since + STATUS_AFTER => Report::Nothing,
             false => Report::DoesNotLead,
         }
     };
@@ -408,34 +414,5 @@ impl Led {
             led
         });
         led.get(&partition).is_some_and(|term| *term >= ballot.term())
-    }
-}
-
-async fn tails_of(member: &Arc<Member>, node: NodeId, partitions: Vec<PartitionId>) -> Vec<Option<LogTail>> {
-    let Ok(client) = member.rpc.get(node).await else { return Vec::new() };
-    client.log_tails(crate::peers::within(TAILS_TIMEOUT), partitions).await.unwrap_or_default()
-}
-
-/// Ranks nodes whose logs are equally long. The order differs from partition to partition, so that the nodes share the
-/// leadership.
-fn order(partition: PartitionId, node: NodeId) -> u64 {
-    // Two rounds of a multiplicative hash (Knuth, The Art of Computer Programming 3, 6.4).
-    let mixed = (partition.topic.0 << 32 | u64::from(partition.index)) ^ node.0.rotate_left(17);
-    mixed.wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(29).wrapping_mul(0xBF58_476D_1CE4_E5B9)
-}
-
-impl Member {
-    /// Returns this node's log tails for these partitions; `None` where it has no electable replica.
-    pub(crate) fn log_tails(&self, partitions: &[PartitionId]) -> Vec<Option<LogTail>> {
-        let running = self.replicas.all_running();
-        let mut tails: HashMap<GroupId, LogTail> = HashMap::new();
-        for replica in running.iter().map(|replica| replica.raft()) {
-            let ballot = replica.ballot();
-            if is_electable(self, replica.id(), &ballot) {
-                let tail = tails.entry(replica.group_id()).or_default();
-                *tail = replica.log_tail().max(*tail);
-            }
-        }
-        partitions.iter().map(|partition| tails.get(&GroupId::Partition(*partition)).copied()).collect()
     }
 }

@@ -3,4 +3,5 @@
 pub(crate) mod balance;
 pub(crate) mod elections;
 pub(crate) mod on_request;
+mod ranking;
 pub(crate) mod transfer;

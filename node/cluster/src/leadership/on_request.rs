@@ -81,7 +81,7 @@ impl Member {
         let requests = by_leader.into_iter().map(|(leader, to)| timeout_at(deadline, self.ask(leader, to, deadline)));
         let handed_over: Vec<PartitionId> = join_all(requests).await.into_iter().flatten().flatten().collect();
         // Only a new leader's own report counts: another replica may have won the election.
-        let until = deadline.min(Instant::now() + REPORTED_WITHIN);
+        let until = deadline.min(Instant::now() + self.delays.extended(REPORTED_WITHIN));
         loop {
             for (partition, (leader, _)) in self.leaders_of(&asked) {
                 if let Some(leader) = leader.filter(|leader| preferred.get(&partition) == Some(leader)) {

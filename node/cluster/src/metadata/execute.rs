@@ -70,7 +70,7 @@ pub(crate) async fn anywhere(
                     match call.await {
                         Ok(response) => response,
                         Err(error) => {
-                            member.rpc.forget(node).await;
+                            client.discard();
                             Err(PeerFailure::Unknown(error.to_string()))
                         }
                     }

@@ -50,7 +50,7 @@ impl Member {
             let why = format!("the metadata leader, node {leader}, runs a build that cannot report this: upgrade it");
             return Err(PeerFailure::Refused(why));
         }
-        let response = peer.metadata_progress(within(CALL_TIMEOUT)).await;
+        let response = peer.metadata_progress(within(self.delays.extended(CALL_TIMEOUT))).await;
         Ok((leader, response.map_err(|error| PeerFailure::Unknown(error.to_string()))??))
     }
 }

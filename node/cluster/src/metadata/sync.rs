@@ -22,9 +22,9 @@ pub(crate) async fn confirm(member: &Arc<Member>) -> bool {
     is_fresh
 }
 
-/// Like [`confirm`], with the given timeout.
+/// Like [`confirm`], with the given timeout, which is extended by the measured delays.
 pub(crate) async fn refresh(member: &Arc<Member>, timeout: Duration) -> bool {
-    let deadline = Instant::now() + timeout;
+    let deadline = Instant::now() + member.delays.extended(timeout);
     while Instant::now() < deadline {
         if let Ok(end) = committed_end(member).await {
             let left = deadline.saturating_duration_since(Instant::now());
@@ -38,7 +38,8 @@ pub(crate) async fn refresh(member: &Arc<Member>, timeout: Duration) -> bool {
 }
 
 impl Member {
-    /// Waits until this node has applied all metadata that is committed now. Returns false on timeout.
+    /// Waits until this node has applied all metadata that is committed now. Returns false after the timeout,
+    /// which is extended by the measured delays.
     pub async fn refresh_metadata(self: &Arc<Self>, timeout: Duration) -> bool {
         refresh(self, timeout).await
     }
@@ -51,13 +52,13 @@ async fn committed_end(member: &Arc<Member>) -> Result<u64, PeerFailure> {
         return here(member).await;
     }
     let client = member.rpc.get(leader).await.map_err(PeerFailure::Unknown)?;
-    let response = client.metadata_end(crate::peers::within(CALL_TIMEOUT)).await;
+    let response = client.metadata_end(crate::peers::within(member.delays.extended(CALL_TIMEOUT))).await;
     response.map_err(|error| PeerFailure::Unknown(error.to_string()))?
 }
 
 /// Returns the end of the applied metadata as the leader, once a majority has confirmed that this node still leads.
 pub(crate) async fn here(member: &Member) -> Result<u64, PeerFailure> {
-    let proven = tokio::time::timeout(CALL_TIMEOUT, member.metadata.raft().linearize()).await;
+    let proven = tokio::time::timeout(member.delays.extended(CALL_TIMEOUT), member.metadata.raft().linearize()).await;
     match proven {
         Ok(Ok(())) => Ok(*member.metadata.applied_end().borrow()),
         Ok(Err(error)) => Err(PeerFailure::Unknown(error.to_string())),

@@ -26,7 +26,7 @@ pub(crate) async fn ping_peers(member: Arc<Member>) {
         let in_time = tokio::select! {
             due = ticks.tick() => {
                 // The first tick lies in the past.
-                member.detector.record_lateness(due.max(last_update).elapsed());
+                member.delays.record_lateness(due.max(last_update).elapsed());
                 true
             }
             () = member.detector.ping_now.notified() => false,
@@ -40,6 +40,7 @@ pub(crate) async fn ping_peers(member: Arc<Member>) {
             tracing::debug!("this node was stalled; ignoring missed pings");
         }
         let changed = member.detector.update(&nodes, now, stalled);
+        member.delays.update(&nodes, &member.detector.suspects());
         // New suspects are sent to the other nodes immediately.
         for (node, heard) in member.detector.to_ping(member.identity.node, now, in_time || changed) {
             tokio::spawn(ping(member.clone(), node, heard));
@@ -49,16 +50,16 @@ pub(crate) async fn ping_peers(member: Arc<Member>) {
 
 async fn ping(member: Arc<Member>, node: NodeId, heard: bool) {
     let suspects: Vec<NodeId> = member.detector.suspects().iter().copied().collect();
-    let timeout = member.detector.extended(PING_TIMEOUT);
+    let timeout = member.delays.extended(PING_TIMEOUT);
     let ask = async {
         let client = member.rpc.get(node).await.ok()?;
-        match client.ping(crate::peers::within(timeout), member.identity.node, suspects, heard).await {
-            Ok(suspects) => Some(suspects),
-            Err(_) => {
-                member.rpc.forget(node).await;
-                None
-            }
+        let sent = Instant::now();
+        let response = client.ping(crate::peers::within(timeout), member.identity.node, suspects, heard).await;
+        match response {
+            Ok(_) => member.record_round_trip(node, sent.elapsed()),
+            Err(_) => client.discard(),
         }
+        response.ok()
     };
     let began = Instant::now();
     let outcome = match tokio::time::timeout(timeout, ask).await {
@@ -67,7 +68,7 @@ async fn ping(member: Arc<Member>, node: NodeId, heard: bool) {
         Ok(None) | Err(_) => PingOutcome::None,
     };
     let is_refused = outcome == PingOutcome::Refused;
-    if !is_refused {
+    if outcome == PingOutcome::None {
         member.healing.record_round_trip(node, began.elapsed());
     }
     member.detector.record_outcome(node, outcome, Instant::now());

@@ -22,7 +22,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// The timeout for a node's response.
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 async fn ask_report(member: &Member, node: NodeId, client: &PeerCalls) {
-    let (requested, context) = (Instant::now(), within(member.detector.extended(CALL_TIMEOUT)));
+    let (requested, context) = (Instant::now(), within(member.delays.extended(CALL_TIMEOUT)));
     let mut vitals = None;
     let (report, listeners, machine) = match client.version {
         ..REPORTS_SINCE => (None, Listeners::new(), None),
@@ -47,7 +47,7 @@ async fn ask_report(member: &Member, node: NodeId, client: &PeerCalls) {
         },
     };
     member.healing.take(node, vitals);
-    member.healing.record_round_trip(node, requested.elapsed());
+    member.record_round_trip(node, requested.elapsed());
     member.peer_details.take(node, listeners, machine);
     if let Some(report) = report {
         member
@@ -75,16 +75,17 @@ pub(crate) async fn poll_peers(member: Arc<Member>) {
 }
 
 async fn poll(member: &Member, node: NodeId) -> NodeId {
-    let timeout = member.detector.extended(CALL_TIMEOUT);
+    let timeout = member.delays.extended(CALL_TIMEOUT);
     let ask = async {
         let Ok(client) = member.rpc.get(node).await else { return };
+        let requested = Instant::now();
         // Together, so that both share one write and one wake-up.
         let status = client.status(within(timeout), member.peer_statuses.version(node));
         let take_status = async {
             match status.await {
-                Ok(Ok(response)) => member.peer_statuses.take(node, response),
+                Ok(Ok(response)) => member.peer_statuses.take(node, requested, response),
                 Ok(Err(_)) => {}
-                Err(error) => member.rpc.forget_after(&error, node).await,
+                Err(error) => client.discard_after(&error),
             }
         };
         join(ask_report(member, node, &client), take_status).await;

@@ -47,11 +47,12 @@ pub(crate) async fn register(cluster: &Cluster, node: NodeId, key: NodeKey) -> R
     if member.metadata.state().allows_node_keys().is_err() {
         return Ok(());
     }
+    let timeout = member.delays.extended(REGISTER_TIMEOUT);
     let command = MetadataCommand::SetNodeKey { node, key };
-    match member.execute(&command, Instant::now() + REGISTER_TIMEOUT).await {
+    match member.execute(&command, Instant::now() + timeout).await {
         Ok((MetadataReply::NodeKeySet, index)) => {
             // The next `newer_keys` response of this node must include the key.
-            member.metadata.wait_applied(index, REGISTER_TIMEOUT).await;
+            member.metadata.wait_applied(index, timeout).await;
             Ok(())
         }
         Ok((MetadataReply::Refused(rejection), _)) => Err(PeerFailure::Refused(rejection.to_string())),

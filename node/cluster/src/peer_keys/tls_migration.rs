@@ -77,9 +77,9 @@ async fn ask(member: &Member, node: NodeId) -> Option<Vec<NodeId>> {
     }
     let asked = async {
         let client = member.rpc.get(node).await.ok().filter(|client| client.version >= REPORTED_SINCE)?;
-        client.reached_without_tls(within(CALL_TIMEOUT)).await.ok()?.ok()
+        client.reached_without_tls(within(member.delays.extended(CALL_TIMEOUT))).await.ok()?.ok()
     };
-    tokio::time::timeout(CALL_TIMEOUT, asked).await.ok()?
+    tokio::time::timeout(member.delays.extended(CALL_TIMEOUT), asked).await.ok()?
 }
 
 fn explain(state: &MetadataState, reports: &BTreeMap<NodeId, Option<Vec<NodeId>>>) -> Vec<String> {

@@ -18,8 +18,9 @@ use crate::{
     },
 };
 
-/// The time that the process at a node's known address has to respond. Shorter than the caller's handshake timeout.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time that the process at a node's known address has to respond. It allows for four round trips of 300 ms, and
+/// the verdict still reaches the caller within its handshake timeout.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// Receives the announcement that follows the greetings, if any, and responds. Returns the peer's process.
 pub(super) async fn receive(

@@ -30,7 +30,7 @@ impl RpcPool {
         match client.record(within(timeout), records.to_vec()).await {
             Ok(response) => response,
             Err(error) => {
-                self.forget_after(&error, leader).await;
+                client.discard_after(&error);
                 Err(PeerFailure::Unknown(error.to_string()))
             }
         }
@@ -50,7 +50,7 @@ impl RpcPool {
         match client.transaction_call(within(timeout), request).await {
             Ok(response) => response,
             Err(error) => {
-                self.forget_after(&error, node).await;
+                client.discard_after(&error);
                 Err(PeerFailure::Unknown(error.to_string()))
             }
         }
@@ -65,7 +65,7 @@ impl RpcPool {
         match client.archive_call(within(timeout), request).await {
             Ok(response) => response,
             Err(error) => {
-                self.forget_after(&error, node).await;
+                client.discard_after(&error);
                 Err(PeerFailure::Unknown(error.to_string()))
             }
         }

@@ -9,6 +9,7 @@ mod backoff;
 mod client_calls;
 #[cfg(test)]
 pub(crate) mod counting_stream;
+pub(crate) mod delays;
 mod directory;
 mod duplicates;
 pub(crate) mod frame;
@@ -28,6 +29,7 @@ pub use api::{Admission, Joined, KeyPlacement, Machine, NodeStatus, PeerFailure,
 pub(crate) use api::{
     Findings, Hello, LeaderHint, Listeners, NodeReport, PeerApiClient, StepRequest, Survey, VersionedStatus,
 };
+pub use delays::Delays;
 pub use directory::{Directory, Expulsion};
 pub(crate) use handshake::ConnectError;
 pub use handshake::{Greeting, HandshakeError, PEER_VERSIONS, PeerVersions, Purpose};

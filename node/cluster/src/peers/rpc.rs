@@ -3,7 +3,10 @@
 use std::{
     collections::HashMap,
     ops::Deref,
-    sync::{Arc, Weak},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -34,14 +37,26 @@ pub(crate) struct PeerCalls {
     pub(crate) version: u16,
     /// True if the connection uses TLS.
     pub(crate) is_secured: bool,
-    /// Alive as long as any clone of this client exists.
-    in_use: Arc<()>,
+    /// Shared by all clones of this client.
+    is_discarded: Arc<AtomicBool>,
 }
 
 impl PeerCalls {
     fn new(link: PeerLink, them: Greeting) -> Self {
         let is_secured = link.secured.is_some();
-        Self { calls: client(link), version: them.versions.max, is_secured, in_use: Arc::default() }
+        Self { calls: client(link), version: them.versions.max, is_secured, is_discarded: Arc::default() }
+    }
+
+    /// Makes the pool replace this connection. A newer connection to the same node is not affected.
+    pub(crate) fn discard(&self) {
+        self.is_discarded.store(true, Relaxed);
+    }
+
+    /// Discards the connection after a failed request, unless it is still usable.
+    pub(crate) fn discard_after(&self, error: &RpcError) {
+        if !fails_alone(error) {
+            self.discard();
+        }
     }
 }
 
@@ -73,8 +88,18 @@ struct Slot {
     /// The address of the last connection attempt.
     address: Option<Address>,
     /// The plaintext connection that the current one replaced. It may still have requests in flight.
-    replaced: Weak<()>,
+    replaced: Weak<AtomicBool>,
     backoff: Backoff,
+    /// The time at which the last connection attempt failed.
+    failed: Option<Instant>,
+}
+
+impl Slot {
+    /// Drops the connection if it was discarded, and returns it otherwise.
+    fn usable(&mut self) -> Option<&PeerCalls> {
+        self.client.take_if(|client| client.is_discarded.load(Relaxed));
+        self.client.as_ref()
+    }
 }
 
 /// The connections from this node to the others.
@@ -99,7 +124,8 @@ impl RpcPool {
     /// Returns a client for a node, connecting first if necessary.
     pub(crate) async fn get(&self, node: NodeId) -> Result<PeerCalls, String> {
         let slot = self.slots.lock().entry(node).or_default().clone();
-        let mut slot = slot.lock().await;
+        let asked = Instant::now();
+        let mut slot = slot.lock_owned().await;
         let Some(address) = self.directory.get(node) else {
             // The node is no longer in the cluster.
             slot.client = None;
@@ -109,25 +135,36 @@ impl RpcPool {
             // The node has moved. A process that is still connected at the old address no longer acts as the node.
             *slot = Slot { address: Some(address.clone()), ..Slot::default() };
         }
-        if let Some(client) = &slot.client {
+        if let Some(client) = slot.usable() {
             return Ok(client.clone());
         }
-        if slot.backoff.waits(Instant::now()) {
+        // All callers that have waited for an attempt share its failure. Otherwise each would wait for its own timeout in turn.
+        if slot.failed.is_some_and(|failed| failed > asked) || slot.backoff.waits(Instant::now()) {
             return Err(format!("node {node} was unreachable on the last attempt"));
         }
-        match connect(&self.dialer, &address, self.us, Some(node), Purpose::Rpc).await {
-            Ok((link, them)) => {
-                let client = PeerCalls::new(link, them);
-                slot.backoff.succeeded();
-                slot.client = Some(client.clone());
-                Ok(client)
+        let dialer = self.dialer.clone();
+        let directory = self.directory.clone();
+        let us = self.us;
+        // In its own task: connecting takes several round trips, and the caller may time out before they complete.
+        let connecting = tokio::spawn(async move {
+            let began = Instant::now();
+            match connect(&dialer, &address, us, Some(node), Purpose::Rpc).await {
+                Ok((link, them)) => {
+                    let client = PeerCalls::new(link, them);
+                    slot.backoff.succeeded();
+                    slot.client = Some(client.clone());
+                    Ok(client)
+                }
+                Err(error) => {
+                    directory.record_error(node, &error);
+                    // An attempt that has timed out has waited long enough.
+                    slot.backoff.failed(began);
+                    slot.failed = Some(Instant::now());
+                    Err(error.to_string())
+                }
             }
-            Err(error) => {
-                self.directory.record_error(node, &error);
-                slot.backoff.failed(Instant::now());
-                Err(error.to_string())
-            }
-        }
+        });
+        connecting.await.unwrap_or_else(|error| Err(error.to_string()))
     }
 
     /// Ends the backoff for a node that is known to be running.
@@ -143,14 +180,14 @@ impl RpcPool {
     /// not blocked during the attempt, because TLS may not get through.
     pub(super) async fn secure(&self, node: NodeId, address: &Address) -> Result<(), ConnectError> {
         let slot = self.slots.lock().entry(node).or_default().clone();
-        if slot.lock().await.client.as_ref().is_some_and(|client| client.is_secured) {
+        if slot.lock().await.usable().is_some_and(|client| client.is_secured) {
             return Ok(());
         }
         let (link, them) = connect_by_key(&self.dialer, address, self.us, node, Purpose::Rpc).await?;
         let mut slot = slot.lock().await;
         slot.address = Some(address.clone());
         if let Some(before) = slot.client.replace(PeerCalls::new(link, them)) {
-            slot.replaced = Arc::downgrade(&before.in_use);
+            slot.replaced = Arc::downgrade(&before.is_discarded);
         }
         Ok(())
     }
@@ -159,23 +196,8 @@ impl RpcPool {
     pub(super) async fn is_secured(&self, node: NodeId) -> bool {
         let slot = self.slots.lock().get(&node).cloned();
         let Some(slot) = slot else { return false };
-        let slot = slot.lock().await;
-        slot.client.as_ref().is_some_and(|client| client.is_secured) && slot.replaced.strong_count() == 0
-    }
-
-    /// Drops the connection to a node after a failed request, unless the connection is still usable.
-    pub(crate) async fn forget_after(&self, error: &RpcError, node: NodeId) {
-        if !fails_alone(error) {
-            self.forget(node).await;
-        }
-    }
-
-    /// Drops the connection to a node after a failed request.
-    pub(crate) async fn forget(&self, node: NodeId) {
-        let slot = self.slots.lock().get(&node).cloned();
-        if let Some(slot) = slot {
-            slot.lock().await.client = None;
-        }
+        let mut slot = slot.lock().await;
+        slot.usable().is_some_and(|client| client.is_secured) && slot.replaced.strong_count() == 0
     }
 }
 
@@ -268,6 +290,32 @@ mod tests {
         directory.update((1..=3).map(|node| (NodeId(node), address(node))));
         let dialer = Dialer { net: Arc::new(Liars(liar)), keyring: us, announcement: Announcement::new(address(1)) };
         (RpcPool::new(dialer, greeting(1), directory.clone()), directory)
+    }
+
+    /// A network that never completes a connection, and counts the attempts.
+    #[derive(Debug, Default)]
+    struct BlackHole(std::sync::atomic::AtomicU32);
+
+    impl Net for BlackHole {
+        fn listen<'a>(&'a self, _: &'a Address) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
+            Box::pin(async { Err(io::ErrorKind::Unsupported.into()) })
+        }
+
+        fn connect<'a>(&'a self, _: &'a Address) -> BoxFuture<'a, io::Result<Stream>> {
+            self.0.fetch_add(1, Relaxed);
+            Box::pin(std::future::pending())
+        }
+    }
+
+    #[tokio::test]
+    async fn callers_share_one_attempt_to_connect_even_if_the_first_gives_up() {
+        let net = Arc::new(BlackHole::default());
+        let (mut pool, _) = among_liars(keyring(None, &[]), keyring(None, &[]));
+        pool.dialer.net = net.clone();
+        assert!(pool.get(NodeId(2)).now_or_never().is_none());
+        let results = futures::future::join_all((0..5).map(|_| pool.get(NodeId(2)))).await;
+        assert!(results.iter().all(Result::is_err));
+        assert_eq!(net.0.load(Relaxed), 1);
     }
 
     fn expulsion(directory: &Directory) -> Option<Expulsion> {

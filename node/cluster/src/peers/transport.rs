@@ -9,6 +9,7 @@ use tokio::{sync::Mutex, time::Instant};
 
 use super::{
     backoff::Backoff,
+    delays::Delays,
     directory::Directory,
     handshake::{ConnectError, Greeting, Purpose},
     lane::Lane,
@@ -35,6 +36,7 @@ pub struct NodeTransport {
     us: Greeting,
     pub(crate) directory: Arc<Directory>,
     pub(crate) rpc: Arc<RpcPool>,
+    pub(crate) delays: Arc<Delays>,
     lanes: parking_lot::Mutex<Slots>,
 }
 
@@ -42,7 +44,7 @@ impl NodeTransport {
     /// Creates a transport that connects to the nodes in `directory` on demand.
     pub fn new(dialer: Dialer, us: Greeting, directory: Arc<Directory>) -> Self {
         let rpc = Arc::new(RpcPool::new(dialer.clone(), us, directory.clone()));
-        Self { dialer, us, directory, rpc, lanes: parking_lot::Mutex::default() }
+        Self { dialer, us, directory, rpc, delays: Arc::default(), lanes: parking_lot::Mutex::default() }
     }
 
     async fn lane(&self, node: NodeId, kind: LaneKind) -> Result<Arc<Lane>, PeerUnreachable> {
@@ -142,10 +144,14 @@ impl PeerTransport for NodeTransport {
             match client.raft_call(within(deadline), route.to, request).await {
                 Ok(response) => response.map_err(|failure| PeerUnreachable(failure.to_string())),
                 Err(error) => {
-                    self.rpc.forget_after(&error, route.node).await;
+                    client.discard_after(&error);
                     Err(PeerUnreachable(error.to_string()))
                 }
             }
         })
+    }
+
+    fn extended(&self, timeout: Duration) -> Duration {
+        self.delays.extended(timeout)
     }
 }

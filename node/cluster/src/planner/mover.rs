@@ -91,7 +91,7 @@ async fn drive(member: &Arc<Member>, row: MoveRow, metadata_index: u64) {
                 StepProgress::TooLate => MetadataCommand::ResumeMove { row },
                 _ => MetadataCommand::AdvanceMove { done: row },
             };
-            match member.execute(&command, Instant::now() + RECORD_TIMEOUT).await {
+            match member.execute(&command, Instant::now() + member.delays.extended(RECORD_TIMEOUT)).await {
                 Ok((reply, _)) => {
                     tracing::info!(partition = %row.partition, step = ?row.step, ?reply, "completed a reassignment step")
                 }
@@ -122,7 +122,7 @@ async fn ask(member: &Arc<Member>, request: &StepRequest) -> Result<StepProgress
     match client.take_step(crate::peers::within(STEP_TIMEOUT), *request).await {
         Ok(response) => response,
         Err(error) => {
-            member.rpc.forget(leader).await;
+            client.discard();
             Err(PeerFailure::Unknown(error.to_string()))
         }
     }
@@ -141,7 +141,7 @@ fn running(member: &Member, partition: PartitionId) -> Option<Arc<PartitionRepli
 /// Executes a reassignment step as the partition leader, if the reassignment is still at that step.
 pub(crate) async fn take_step(member: &Member, request: &StepRequest) -> Result<StepProgress, PeerFailure> {
     let StepRequest { row, metadata_index } = request;
-    let known = member.metadata.wait_applied(*metadata_index, METADATA_WAIT).await;
+    let known = member.metadata.wait_applied(*metadata_index, member.delays.extended(METADATA_WAIT)).await;
     if !known || member.metadata.state().move_of(row.partition) != Some(row) {
         return Err(PeerFailure::Outdated);
     }

@@ -73,15 +73,16 @@ impl Member {
 
     async fn refresh_key_placements(&self, topics: &BTreeSet<TopicId>) {
         let before = self.metadata.state();
+        let limit = self.delays.extended(PEER_TIMEOUT);
         let ask = |node| async move {
             let peer = self.rpc.get(node).await.ok()?;
             if peer.version < SINCE {
                 return Some(Vec::new());
             }
-            peer.key_placements(within(PEER_TIMEOUT), topics.clone()).await.ok()
+            peer.key_placements(within(limit), topics.clone()).await.ok()
         };
         let nodes: Vec<_> = self.peer_statuses.up().iter().map(|peer| peer.node).collect();
-        let asked = join_all(nodes.into_iter().map(|node| timeout(PEER_TIMEOUT, ask(node))));
+        let asked = join_all(nodes.into_iter().map(|node| timeout(limit, ask(node))));
         let (mut found, responses) = join(self.own_key_placements(topics), asked).await;
         let has_all = responses.iter().all(|response| matches!(response, Ok(Some(_))));
         found.extend(responses.into_iter().flatten().flatten().flatten());

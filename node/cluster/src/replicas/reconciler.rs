@@ -232,7 +232,7 @@ pub(super) async fn initialize_group(member: Arc<Member>, replica: Arc<Partition
         return;
     }
     // It has voted for a candidate that may be gone. Reopening it writes the first entry.
-    tokio::time::sleep(FIRST_ENTRY_TIMEOUT).await;
+    tokio::time::sleep(member.delays.extended(FIRST_ENTRY_TIMEOUT)).await;
     if lacks_members(&replica)
         && replica.raft().status().failure.is_none()
         && !member.metadata.state().is_no_replica_of(record.replica, partition)
@@ -258,7 +258,8 @@ async fn initialize_in_turn(
         let placed = state.topic(partition.topic).and_then(|topic| topic.partitions.get(partition.index as usize));
         let rank = placed.and_then(|placed| placed.iter().position(|placed| placed.replica == record.replica));
         if let Some(rank) = rank {
-            tokio::time::sleep(INITIALIZE_STAGGER * u32::try_from(rank).unwrap_or(u32::MAX)).await;
+            tokio::time::sleep(member.delays.extended(INITIALIZE_STAGGER) * u32::try_from(rank).unwrap_or(u32::MAX))
+                .await;
             if member.replicas.running(record.replica).is_none() {
                 return;
             }

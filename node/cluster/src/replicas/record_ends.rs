@@ -53,12 +53,13 @@ impl Member {
     pub async fn record_ends(&self, partitions: BTreeSet<PartitionId>) -> BTreeMap<PartitionId, Range<u64>> {
         let is_led = |id| self.running_replica(id).is_some_and(|replica| replica.check_leader().is_ok());
         let others: &BTreeSet<_> = &partitions.iter().copied().filter(|id| !is_led(*id)).collect();
+        let limit = self.delays.extended(PEER_TIMEOUT);
         let ask = |node| async move {
             let client = self.rpc.get(node).await.ok()?;
             match client.version {
-                RECORD_ENDS_SINCE.. => client.record_ends(within(PEER_TIMEOUT), others.clone()).await.ok(),
+                RECORD_ENDS_SINCE.. => client.record_ends(within(limit), others.clone()).await.ok(),
                 STABLE_ENDS_SINCE.. => {
-                    let ends = client.stable_ends(within(PEER_TIMEOUT)).await.ok()?;
+                    let ends = client.stable_ends(within(limit)).await.ok()?;
                     Some(ends.into_iter().map(|(id, end)| (id, end..u64::MAX)).collect())
                 }
                 _ => None,
@@ -66,7 +67,7 @@ impl Member {
         };
         let mut nodes: Vec<_> = self.peer_statuses.up().iter().map(|peer| peer.node).collect();
         nodes.retain(|node| *node != self.identity.node && !others.is_empty());
-        let asked = join_all(nodes.into_iter().map(|node| timeout(PEER_TIMEOUT, ask(node))));
+        let asked = join_all(nodes.into_iter().map(|node| timeout(limit, ask(node))));
         let (mut ends, responses) = tokio::join!(self.own_record_ends(&partitions), asked);
         for (id, gap) in responses.into_iter().filter_map(|response| response.ok()?).flatten() {
             if others.contains(&id) && ends.get(&id).is_none_or(|known| known.end < gap.end) {

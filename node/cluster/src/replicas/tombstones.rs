@@ -29,7 +29,7 @@ pub(crate) async fn forget_tombstones(member: Arc<Member>) {
             Ok(Ok(replicas)) if replicas.is_empty() => {}
             Ok(Ok(replicas)) => {
                 let command = MetadataCommand::ForgetTombstones { node: member.identity.node, replicas };
-                if let Err(error) = member.execute(&command, Instant::now() + TIMEOUT).await {
+                if let Err(error) = member.execute(&command, Instant::now() + member.delays.extended(TIMEOUT)).await {
                     tracing::debug!(%error, "cannot remove obsolete tombstones; retrying");
                 }
             }

@@ -71,7 +71,7 @@ pub(super) async fn create_with_leaders(
             sleep(POLL_INTERVAL).await;
         }
     };
-    drop(timeout_at(deadline.min(Instant::now() + LEADER_WAIT_MAX), led).await);
+    drop(timeout_at(deadline.min(Instant::now() + member.delays.extended(LEADER_WAIT_MAX)), led).await);
     Ok(topic)
 }
 

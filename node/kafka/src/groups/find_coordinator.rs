@@ -109,7 +109,7 @@ async fn of_transactions(
     let topic = transactions::topic(member, default_deadline()).await;
     // Clients do not retry this request after `NOT_COORDINATOR`.
     let topic = topic.map_err(|error| KafkaError::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, error.message))?;
-    let until = Instant::now() + ELECTION_WAIT_MAX;
+    let until = Instant::now() + member.delays.extended(ELECTION_WAIT_MAX);
     loop {
         let known = leaders(session, member, topic);
         if wanted.iter().all(|index| known.contains_key(index)) || Instant::now() >= until {

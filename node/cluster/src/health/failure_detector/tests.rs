@@ -1,6 +1,7 @@
 use quorate_cluster_config::ReplicaId;
 
 use super::*;
+use crate::peers::delays::EXTENSION_MAX;
 
 fn nodes(ids: &[u64]) -> BTreeSet<NodeId> {
     ids.iter().copied().map(NodeId).collect()
@@ -38,7 +39,10 @@ fn a_silent_node_is_suspected_and_trusted_again_after_some_answers() {
 fn an_overloaded_node_waits_longer_for_others_unless_their_process_is_gone() {
     let suspects = |lateness_ms: &[u64], silence| {
         let (detector, now) = detector();
-        lateness_ms.iter().flat_map(|ms| [*ms; 50]).for_each(|ms| detector.record_lateness(Duration::from_millis(ms)));
+        lateness_ms
+            .iter()
+            .flat_map(|ms| [*ms; 50])
+            .for_each(|ms| detector.delays.record_lateness(Duration::from_millis(ms)));
         (0..REFUSED_PINGS_MIN).for_each(|_| detector.record_outcome(NodeId(3), PingOutcome::Refused, now));
         detector.update(&nodes(&[2, 3]), now + silence, false);
         BTreeSet::clone(&detector.suspects())
@@ -46,6 +50,17 @@ fn an_overloaded_node_waits_longer_for_others_unless_their_process_is_gone() {
     assert_eq!(suspects(&[100], 3 * SUSPECT_AFTER), nodes(&[3]));
     assert_eq!(suspects(&[60_000], EXTENSION_MAX * SUSPECT_AFTER), nodes(&[2, 3]));
     assert_eq!(suspects(&[60_000, 5], SUSPECT_AFTER), nodes(&[2, 3]), "the load has passed");
+}
+
+#[test]
+fn only_the_distant_node_gets_more_time_for_its_distance() {
+    let (detector, now) = detector();
+    let round_trip = Duration::from_millis(300);
+    detector.delays.record_round_trip(NodeId(3), round_trip, now);
+    detector.update(&nodes(&[2, 3]), now + SUSPECT_AFTER + round_trip, false);
+    assert_eq!(*detector.suspects(), nodes(&[2]));
+    detector.update(&nodes(&[2, 3]), now + SUSPECT_AFTER + SUSPECT_ROUND_TRIPS * round_trip, false);
+    assert_eq!(*detector.suspects(), nodes(&[2, 3]));
 }
 
 #[test]
