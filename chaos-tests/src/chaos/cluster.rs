@@ -18,7 +18,7 @@ use crate::{
     harness::{Node, NodeKind, WayIn, all_up, create_topic, eventually, free_ports, replicas_agree, servers},
     history::PartitionKey,
     netns::{self, Router},
-    proxy::{CLIENTS, Dialers, Link, Links, Proxy, Rule},
+    proxy::{Dialers, Link, Links, Proxy, Rule},
 };
 
 pub(super) use crate::harness::try_connect as connect;
@@ -268,11 +268,15 @@ impl ChaosCluster {
         Ok(())
     }
 
-    /// Gives each direction of each link a latency between half of `latency` and all of it, for the whole run.
-    pub(super) fn set_latency(&self, latency: Duration, seed: u64) {
+    /// Gives each direction of each link a latency between half of `latency` and all of it, for the whole run. Only the
+    /// ends with numbers from `first` count.
+    pub(super) fn set_latency(&self, first: u64, latency: Duration, seed: u64) {
+        if latency.is_zero() {
+            return;
+        }
         let mut random = SplitMix64::new(seed);
         let delay = |link| (link, Rule::Delay(latency * (50 + random.below(51) as u32) / 100));
-        self.links.install(u64::MAX, links_between(CLIENTS..=LATENCY_NODES_MAX).map(delay).collect());
+        self.links.install(u64::MAX, links_between(first..=LATENCY_NODES_MAX).map(delay).collect());
     }
 
     /// Ends the rules of a fault.

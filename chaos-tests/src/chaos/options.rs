@@ -93,6 +93,8 @@ pub struct Simulated {
     pub segment_time: Option<Duration>,
     /// The one-way latency of the slowest links without a fault.
     pub latency: Duration,
+    /// The longest round trip between two nodes without a fault, if that is more.
+    pub round_trip: Duration,
     /// True if one more producer writes enough to fill segments.
     pub has_bulk_writes: bool,
     /// The numbers of the planned faults that are injected, if not all.

@@ -26,6 +26,7 @@ use crate::{
     checker::{Report, check},
     harness::NodeKind,
     history::{self, Call, ClientKind, Operation, Recorder},
+    proxy::CLIENTS,
 };
 
 /// Sealed segments are checked as often as possible.
@@ -152,8 +153,9 @@ async fn phases(
     defects: &Arc<Defects>,
     facts: &mut Facts,
 ) -> Result<(), String> {
-    if let Some(simulated) = options.simulated.as_ref().filter(|simulated| !simulated.latency.is_zero()) {
-        cluster.set_latency(simulated.latency, options.seed);
+    if let Some(simulated) = &options.simulated {
+        cluster.set_latency(CLIENTS, simulated.latency, options.seed);
+        cluster.set_latency(CLIENTS + 1, simulated.round_trip / 2, options.seed);
     }
     if options.secure {
         cluster.require_login().await?;

@@ -36,7 +36,7 @@ const OPEN_FILES_MAX: u64 = 4_096;
 /// The time between two progress lines, unless stderr is a terminal.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 /// The options that have no meaning for a lifetime.
-const CHAOS_OPTIONS: [&str; 11] = [
+const CHAOS_OPTIONS: [&str; 12] = [
     "nemesis",
     "clients",
     "procedure",
@@ -46,6 +46,7 @@ const CHAOS_OPTIONS: [&str; 11] = [
     "transactions",
     "key_streams",
     "archive",
+    "round_trip",
     "faults",
     "seconds",
 ];
@@ -117,6 +118,9 @@ pub(crate) struct Arguments {
     /// Give no seed an archive
     #[arg(long, conflicts_with = "archive")]
     no_archive: bool,
+    /// Give each pair of nodes a round trip between half of this and all of it [default: chosen by the seed]
+    #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(0..=1_000))]
+    round_trip: Option<u64>,
     /// Inject only the planned faults with these numbers; 0 injects none
     #[arg(long, value_name = "N,…", value_delimiter = ',', requires = "seed")]
     faults: Option<Vec<u64>>,
@@ -156,6 +160,7 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
         has_key_streams: (arguments.key_streams || arguments.no_key_streams).then_some(arguments.key_streams),
         has_archive: (arguments.archive || arguments.no_archive).then_some(arguments.archive),
         faults: arguments.faults.as_ref().map(|faults| faults.iter().copied().filter(|fault| *fault > 0).collect()),
+        round_trip: arguments.round_trip.map(Duration::from_millis),
         lifetime: arguments.lifetime,
         events: arguments.event.clone(),
     };

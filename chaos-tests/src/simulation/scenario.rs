@@ -54,6 +54,8 @@ pub struct Limits {
     pub has_key_streams: Option<bool>,
     /// True if every run has an archive, and false if none has.
     pub has_archive: Option<bool>,
+    /// The longest round trip between two nodes without a fault.
+    pub round_trip: Option<Duration>,
     /// The numbers of the planned faults that are injected, if not all.
     pub faults: Option<BTreeSet<u64>>,
     /// The number of events, if each seed is the [lifetime](crate::lifetime) of a cluster instead of a chaos run.
@@ -83,6 +85,7 @@ impl Limits {
             self.has_transactions.map(|is_on| if is_on { "--transactions" } else { "--no-transactions" }.to_owned()),
             self.has_key_streams.map(|is_on| if is_on { "--key-streams" } else { "--no-key-streams" }.to_owned()),
             self.has_archive.map(|is_on| if is_on { "--archive" } else { "--no-archive" }.to_owned()),
+            self.round_trip.map(|time| format!("--round-trip={}", time.as_millis())),
             faults,
             self.lifetime.map(|count| format!("--lifetime={count}")),
             list("event", self.events.iter().map(ToString::to_string).collect()),
@@ -175,6 +178,7 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
             .filter(|_| !has_damage && !nemeses.contains(&NemesisKind::Trim))
             .map(Duration::from_millis),
         latency: Duration::from_millis(one_of(random, &[0, 0, 1, 5])),
+        round_trip: limits.round_trip.unwrap_or_default(),
         has_bulk_writes: (random.chance(1, 3) && !is_light) || has_damage,
         faults: limits.faults.clone(),
         procedures: limits
