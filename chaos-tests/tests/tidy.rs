@@ -25,6 +25,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("tracing-attributes", &[]),
     ("quorate-planted-bugs", &[]),
     ("quorate-layout", &[]),
+    ("quorate-budget", &[]),
     ("quorate-cluster-config", &[]),
     ("quorate-record", &[]),
     ("quorate-log-engine", &["quorate-record", "quorate-cluster-config"]),
@@ -50,7 +51,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("quorate-protocol", &["quorate-record", "quorate-cluster-config"]),
     ("quorate", &["quorate-protocol", "quorate-record", "quorate-cluster-config"]),
     ("quorate-views", &["quorate", "quorate-cluster-config"]),
-    ("quorate-http", &["quorate", "quorate-views", "quorate-cluster-config"]),
+    ("quorate-http", &["quorate", "quorate-views", "quorate-budget", "quorate-cluster-config"]),
     (
         "quorate-node",
         &[
@@ -100,6 +101,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "quorate-node-cluster",
         &[
+            "quorate-budget",
             "quorate-raft",
             "quorate-metadata",
             "quorate-log-engine",

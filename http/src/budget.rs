@@ -1,15 +1,21 @@
-//! The memory budget for request and response bodies.
+//! The memory budget for request and response bodies. Users share it like the other memory of a node.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    hash::{BuildHasher, RandomState},
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
+use quorate::LoginName;
+use quorate_budget::{Budget, Claim, ClientBudget, Origin, attach};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     task::spawn_blocking,
     time::timeout,
 };
 
-use crate::problem::Problem;
+use crate::{host::Visitor, problem::Problem};
 
 /// The maximum time that a request waits for memory.
 const WAIT_MAX: Duration = Duration::from_secs(5);
@@ -18,73 +24,105 @@ const SHORT_WAIT_MAX: Duration = Duration::from_millis(20);
 /// The maximum number of threads that decompress and encode records.
 const DECODERS_MAX: usize = 2;
 
-/// A limit on bytes in memory. Dropping a claim releases its bytes.
+/// The memory of all requests. Readers may use half of it. The rest stays available to writers, however slow the readers are.
+#[derive(Debug)]
+pub(crate) struct Memory {
+    whole: Pool,
+    readers: Pool,
+    /// The slots for decoding outside the async threads.
+    decoders: Arc<Semaphore>,
+    /// Numbers users by their names. It is random, so that nobody can choose a name that shares another user's memory.
+    user_numbers: RandomState,
+}
+
+#[derive(Debug)]
+struct Pool {
+    budget: Arc<Budget>,
+    /// Lets one request at a time grow beyond the budget.
+    overdraft: Arc<Semaphore>,
+}
+
+impl Pool {
+    fn new(bytes: usize) -> Self {
+        Self { budget: Budget::new(bytes as u64), overdraft: Arc::new(Semaphore::new(1)) }
+    }
+
+    fn of(&self, origin: Origin) -> ByteBudget {
+        ByteBudget { bytes: self.budget.of(origin), overdraft: self.overdraft.clone(), wait_max: WAIT_MAX }
+    }
+}
+
+impl Memory {
+    pub(crate) fn new(bytes: usize) -> Self {
+        Self {
+            whole: Pool::new(bytes),
+            readers: Pool::new(bytes / 2),
+            decoders: Arc::new(Semaphore::new(DECODERS_MAX)),
+            user_numbers: RandomState::new(),
+        }
+    }
+
+    /// Returns the budget for the request bodies of a user, or of the visitor's address if there is no login.
+    pub(crate) fn for_bodies(&self, login: Option<&LoginName>, visitor: &Visitor) -> ByteBudget {
+        self.whole.of(self.origin(login, visitor))
+    }
+
+    /// Returns the same for responses with records.
+    pub(crate) fn for_readers(&self, login: Option<&LoginName>, visitor: &Visitor) -> ReadersBudget {
+        let origin = self.origin(login, visitor);
+        ReadersBudget { whole: self.whole.of(origin), part: self.readers.of(origin), decoders: self.decoders.clone() }
+    }
+
+    fn origin(&self, login: Option<&LoginName>, visitor: &Visitor) -> Origin {
+        login.map_or(visitor.from.into(), |login| Origin::User(self.user_numbers.hash_one(&login.user)))
+    }
+}
+
+/// A limit on the bytes that one user or address has in memory. Dropping a claim releases its bytes.
 #[derive(Clone, Debug)]
 pub(crate) struct ByteBudget {
-    free: Arc<Semaphore>,
-    all: u32,
-    /// Lets one body at a time grow beyond the budget.
+    bytes: ClientBudget,
     overdraft: Arc<Semaphore>,
     wait_max: Duration,
 }
 
 impl ByteBudget {
-    pub(crate) fn new(bytes: usize) -> Self {
-        let all = u32::try_from(bytes).unwrap_or(u32::MAX);
-        Self {
-            free: Arc::new(Semaphore::new(all as usize)),
-            all,
-            overdraft: Arc::new(Semaphore::new(1)),
-            wait_max: WAIT_MAX,
-        }
-    }
-
     /// Waits until `bytes` are free, capped at the size of the budget.
-    pub(crate) async fn claim(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Problem> {
-        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(self.all);
-        match timeout(self.wait_max, self.free.clone().acquire_many_owned(bytes)).await {
-            Ok(Ok(claim)) => Ok(claim),
-            _ => Err(exhausted()),
-        }
+    pub(crate) async fn claim(&self, bytes: usize) -> Result<Claim, Problem> {
+        timeout(self.wait_max, self.bytes.claim(bytes)).await.map_err(|_| exhausted())
     }
 
-    /// Waits for the permit to exceed the budget. Without it, uploads that hold memory and need more would deadlock.
+    /// Waits for the permit to exceed the budget. Without it, uploads that hold memory and need more would deadlock, and
+    /// a large upload would wait for the slow readers of the same user.
     pub(crate) async fn overdraft(&self) -> Option<OwnedSemaphorePermit> {
         self.overdraft.clone().acquire_owned().await.ok()
     }
 }
 
-/// The share of a budget that readers may use. The rest stays available to writers, however slow the readers are.
+/// The readers' half of the budget, for one user or address.
 ///
-/// A read that needs more than the whole share, because of one huge record or window, gets the overdraft instead. Only
+/// A read that needs more than one user may have of it, because of one huge record or window, gets the overdraft instead. Only
 /// one read has it at a time.
 #[derive(Clone, Debug)]
 pub(crate) struct ReadersBudget {
     whole: ByteBudget,
     part: ByteBudget,
-    /// The slots for decoding outside the async threads.
     decoders: Arc<Semaphore>,
 }
 
 /// A reader's memory reservation, released on drop.
 #[derive(Debug)]
 pub(crate) struct ReadersClaim {
-    /// The same number of bytes in the share and in the whole budget.
-    permits: [OwnedSemaphorePermit; 2],
+    /// The same number of bytes in the readers' half and in the whole budget.
+    claims: [Claim; 2],
     overdraft: Option<OwnedSemaphorePermit>,
-    part: ByteBudget,
+    overdraft_slot: Arc<Semaphore>,
 }
 
 impl ReadersBudget {
-    /// Half of a budget.
-    pub(crate) fn half_of(whole: &ByteBudget) -> Self {
-        let decoders = Arc::new(Semaphore::new(DECODERS_MAX));
-        Self { whole: whole.clone(), part: ByteBudget::new(whole.all as usize / 2), decoders }
-    }
-
-    /// Returns the size of the readers' share.
+    /// Returns the size of the readers' half.
     pub(crate) fn bytes_max(&self) -> usize {
-        self.part.all as usize
+        self.part.bytes.total()
     }
 
     /// Returns the same budget with a short timeout, for a reader that already holds memory that others may be waiting
@@ -94,17 +132,17 @@ impl ReadersBudget {
         Self { whole: with_short_timeout(&self.whole), part: with_short_timeout(&self.part), ..self.clone() }
     }
 
-    /// Waits until `bytes` are free, or for the overdraft if they exceed the readers' share.
+    /// Waits until `bytes` are free, or for the overdraft if they exceed what one user may have.
     pub(crate) async fn claim(&self, bytes: usize) -> Result<ReadersClaim, Problem> {
-        let overdraft = match bytes > self.part.all as usize {
+        let overdraft = match bytes > self.part.bytes.alone_max() {
             true => {
                 Some(timeout(self.part.wait_max, self.part.overdraft()).await.ok().flatten().ok_or_else(exhausted)?)
             }
             false => None,
         };
         let part = self.part.claim(if overdraft.is_some() { 0 } else { bytes }).await?;
-        let whole = self.whole.claim(part.num_permits()).await?;
-        Ok(ReadersClaim { permits: [part, whole], overdraft, part: self.part.clone() })
+        let whole = self.whole.claim(part.units()).await?;
+        Ok(ReadersClaim { claims: [part, whole], overdraft, overdraft_slot: self.part.overdraft.clone() })
     }
 
     /// Runs `work` outside the async threads, once a slot is free.
@@ -129,23 +167,26 @@ impl ReadersClaim {
         if self.overdraft.is_some() || self.try_cover(bytes) {
             return true;
         }
-        if bytes > self.part.all as usize {
-            self.overdraft = self.part.overdraft.clone().try_acquire_owned().ok();
+        if self.exceeds_share(bytes) {
+            self.overdraft = self.overdraft_slot.clone().try_acquire_owned().ok();
         }
         self.overdraft.is_some()
     }
 
-    /// Grows the reservation within the share.
+    fn exceeds_share(&self, bytes: usize) -> bool {
+        let [part, _] = &self.claims;
+        bytes > part.units() && bytes > part.budget().alone_max()
+    }
+
+    /// Grows the reservation within the user's share.
     fn try_cover(&mut self, bytes: usize) -> bool {
-        let [part, whole] = &mut self.permits;
-        if bytes <= part.num_permits() {
-            return true;
-        }
-        let Ok(missing) = u32::try_from(bytes - part.num_permits()) else { return false };
-        let more = |held: &OwnedSemaphorePermit| held.semaphore().clone().try_acquire_many_owned(missing).ok();
-        let Some((of_part, of_whole)) = more(part).and_then(|of_part| Some((of_part, more(whole)?))) else {
+        if self.exceeds_share(bytes) {
             return false;
-        };
+        }
+        let [part, whole] = &mut self.claims;
+        let missing = bytes.saturating_sub(part.units());
+        let Some(of_part) = part.budget().try_claim(missing) else { return false };
+        let Some(of_whole) = whole.budget().try_claim(missing) else { return false };
         part.merge(of_part);
         whole.merge(of_whole);
         true
@@ -158,14 +199,12 @@ impl ReadersClaim {
             self.overdraft = None;
         }
         let kept = if self.overdraft.is_some() { 0 } else { bytes };
-        for permit in &mut self.permits {
-            drop(permit.split(permit.num_permits().saturating_sub(kept)));
-        }
+        self.claims.iter_mut().for_each(|claim| claim.shrink(kept));
     }
 
     /// Ties the reservation to the lifetime of `bytes`.
     pub(crate) fn hold(self, bytes: Bytes) -> Bytes {
-        Bytes::from_owner(Held { bytes, _claim: self })
+        attach(bytes, self)
     }
 }
 
@@ -174,16 +213,4 @@ pub(crate) fn exhausted() -> Problem {
     Problem::overloaded(
         "the HTTP memory budget is exhausted: retry, send fewer concurrent requests, or raise limits.http_bytes_in_flight",
     )
-}
-
-/// Bytes together with the claim on their memory.
-struct Held {
-    bytes: Bytes,
-    _claim: ReadersClaim,
-}
-
-impl AsRef<[u8]> for Held {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
 }

@@ -1,5 +1,7 @@
 //! Authentication of HTTP requests.
 
+use std::sync::Arc;
+
 use axum::{
     extract::FromRequestParts,
     http::{Method, header::AUTHORIZATION, request::Parts},
@@ -8,8 +10,9 @@ use quorate::{Client, LoginName};
 
 use crate::{
     Shared,
+    budget::{ByteBudget, ReadersBudget},
     credentials::credentials,
-    host::{LoginRefused, Visitor},
+    host::{Host, LoginRefused, Visitor},
     problem::Problem,
     session,
 };
@@ -23,6 +26,12 @@ pub(crate) struct Caller {
     pub(crate) login: Option<LoginName>,
     /// Executes requests with the permissions of this user.
     pub(crate) client: Client,
+    /// The memory for this user's request bodies.
+    pub(crate) bytes: ByteBudget,
+    /// The memory for this user's responses with records.
+    pub(crate) read_bytes: ReadersBudget,
+    /// The node.
+    pub(crate) host: Arc<dyn Host>,
     /// The connection.
     pub(crate) visitor: Visitor,
     /// The requested page, to return to after a login. `None` for requests that change something.
@@ -33,11 +42,7 @@ impl FromRequestParts<Shared> for Caller {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, shared: &Shared) -> Result<Self, Problem> {
-        let visitor = parts
-            .extensions
-            .get::<Visitor>()
-            .cloned()
-            .ok_or_else(|| Problem::internal("the connection of the request is unknown"))?;
+        let visitor = visitor(parts)?.clone();
         let login = match parts.headers.get(AUTHORIZATION) {
             Some(header) => Some(log_in(shared, &visitor, header).await?),
             // Sessions are not accepted over unencrypted remote connections either.
@@ -47,8 +52,23 @@ impl FromRequestParts<Shared> for Caller {
         };
         let client = shared.clients.of(login.as_ref(), &visitor);
         let page = (parts.method == Method::GET).then(|| parts.uri.to_string());
-        Ok(Self { login, client, visitor, page })
+        let bytes = shared.memory.for_bodies(login.as_ref(), &visitor);
+        parts.extensions.insert(bytes.clone());
+        let read_bytes = shared.memory.for_readers(login.as_ref(), &visitor);
+        Ok(Self { login, client, bytes, read_bytes, host: shared.host.clone(), visitor, page })
     }
+}
+
+/// Returns the memory for the body of a request: that of its [`Caller`], or that of its address if it has none.
+pub(crate) fn body_budget(parts: &Parts, shared: &Shared) -> Result<ByteBudget, Problem> {
+    match parts.extensions.get::<ByteBudget>() {
+        Some(budget) => Ok(budget.clone()),
+        None => Ok(shared.memory.for_bodies(None, visitor(parts)?)),
+    }
+}
+
+fn visitor(parts: &Parts) -> Result<&Visitor, Problem> {
+    parts.extensions.get().ok_or_else(|| Problem::internal("the connection of the request is unknown"))
 }
 
 async fn log_in(shared: &Shared, visitor: &Visitor, header: &axum::http::HeaderValue) -> Result<LoginName, Problem> {

@@ -1,6 +1,6 @@
 //! The interface between the HTTP layer and the node that hosts it.
 
-use std::{collections::BTreeMap, fmt::Debug, net::SocketAddr, pin::Pin};
+use std::{collections::BTreeMap, fmt::Debug, net::SocketAddr, pin::Pin, time::Duration};
 
 use quorate::{Client, ClusterInfo, Condition, Error, LoginName, MoveInfo, NodeId, TopicInfo};
 
@@ -102,6 +102,11 @@ pub trait Host: Debug + Send + Sync + 'static {
     /// Takes a snapshot of the whole cluster, for shared data such as topic rates. Callers show it only to users with
     /// permission. The error explains why no snapshot is available.
     fn look(&self) -> BoxFuture<'_, Result<Sight, String>>;
+
+    /// Extends the timeout of a request to other nodes by the delays that the node has measured.
+    fn extended(&self, timeout: Duration) -> Duration {
+        timeout
+    }
 
     /// Resolves when the node shuts down. Streaming responses then end, so that subscribers resume on another node.
     fn stopping(&self) -> BoxFuture<'_, ()> {

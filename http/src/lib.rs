@@ -41,7 +41,7 @@ pub use openapi::document;
 pub use overload::Overloaded;
 pub use problem::{HTTP_ONLY_PROBLEMS, overloaded, problem_type};
 
-use budget::{ByteBudget, ReadersBudget};
+use budget::Memory;
 use clients::Clients;
 use console::{Lags, Throttle};
 
@@ -53,9 +53,7 @@ pub(crate) struct Shared {
     /// The cached clients of recent users.
     pub(crate) clients: Arc<Clients>,
     /// The memory budget for request and response bodies.
-    pub(crate) bytes: ByteBudget,
-    /// The share of that budget for responses with records.
-    pub(crate) read_bytes: ReadersBudget,
+    pub(crate) memory: Arc<Memory>,
     /// The shared readers of new records.
     pub(crate) tails: Arc<records::Tails>,
     /// The transactional ids that no request is using.
@@ -95,10 +93,9 @@ pub fn router_with(watch: Arc<Watch>, settings: Settings) -> Router {
     let Settings { hosts, cors_origins, bytes_in_flight } = settings;
     let host = watch.host().clone();
     let clients = Arc::new(Clients::new(host.clone()));
-    let bytes = ByteBudget::new(bytes_in_flight);
-    let read_bytes = ReadersBudget::half_of(&bytes);
+    let memory = Arc::new(Memory::new(bytes_in_flight));
     let (tails, searches, lags) = (Arc::default(), Arc::default(), Arc::default());
-    let shared = Shared { host, clients, bytes, read_bytes, tails, spare_ids: Arc::default(), watch, searches, lags };
+    let shared = Shared { host, clients, memory, tails, spare_ids: Arc::default(), watch, searches, lags };
     let guard = Arc::new(guard::Guard::new(hosts, cors_origins));
     let (routes, document) = openapi::routes();
     routes

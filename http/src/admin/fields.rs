@@ -13,7 +13,7 @@ use utoipa::{
     openapi::{RefOr, Schema},
 };
 
-use crate::{Shared, problem::Problem, records::receive};
+use crate::{Shared, caller::body_budget, problem::Problem, records::receive};
 
 /// Enough to name all partitions of a topic.
 const BODY_BYTES_MAX: usize = 1 << 20;
@@ -32,7 +32,8 @@ impl<T: PartialSchema> FromRequest<Shared> for Fields<T> {
         let (parts, body) = request.into_parts();
         let too_large =
             || Problem::too_large(format!("the body exceeds {BODY_BYTES_MAX} bytes: send a smaller request"));
-        let received = receive(&shared.bytes, &parts.headers, body, BODY_BYTES_MAX, too_large).await?;
+        let budget = body_budget(&parts, shared)?;
+        let received = receive(&budget, &parts.headers, body, BODY_BYTES_MAX, too_large).await?;
         Self::read(&received.bytes)
     }
 }

@@ -2,8 +2,8 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use axum::{extract::State, http::Uri};
-use quorate::{Client, Isolation, PartitionIndex, TimeKind, TopicInfo};
+use axum::http::Uri;
+use quorate::{Isolation, PartitionIndex, TimeKind, TopicInfo};
 use quorate_views::{
     OffsetsDeletedView, ResetError, ResetOffsets, ResetView, apply_reset, committed_offsets, plan_reset,
     readable_offset,
@@ -19,7 +19,6 @@ use utoipa::{
 
 use super::{Line, fields::Fields, path_params::OfGroup};
 use crate::{
-    Shared,
     caller::Caller,
     problem::Problem,
     query::{self, InPath, Query},
@@ -99,7 +98,6 @@ pub(super) struct Reset {
     ),
 )]
 pub(super) async fn put(
-    State(shared): State<Shared>,
     caller: Caller,
     InPath(group): InPath<OfGroup>,
     uri: Uri,
@@ -115,7 +113,7 @@ pub(super) async fn put(
     };
     let (to, topic) = (to.position(SystemTime::now())?.by(by.as_deref())?, client.topic(&query::topic(&topic)?).await?);
     let partitions = partitions.unwrap_or_else(|| (0..topic.config.partitions).collect());
-    let offsets = offsets(&shared, client, &topic, partitions, to).await?;
+    let offsets = offsets(&caller, &topic, partitions, to).await?;
     let committed = committed_offsets(client, &group).await?;
     apply_reset(client, &group, &topic, &offsets).await?;
     Ok(Line(ResetView::new(&group, &topic, &committed, &offsets)))
@@ -150,12 +148,12 @@ pub(super) async fn delete(
 
 /// Resolves a position in each of `partitions` to an offset between the first retained offset and the last stable offset.
 async fn offsets(
-    shared: &Shared,
-    client: &Client,
+    caller: &Caller,
     topic: &TopicInfo,
     mut partitions: Vec<PartitionIndex>,
     position: Position,
 ) -> Result<ResetOffsets, Problem> {
+    let client = &caller.client;
     partitions.sort_unstable();
     partitions.dedup();
     if let Some(unknown) = partitions.iter().find(|partition| **partition >= topic.config.partitions) {
@@ -172,7 +170,7 @@ async fn offsets(
         Position::Newest(_) | Position::After(_) => {
             let is_in_range = matches!(position, Position::Newest(_));
             let cursor =
-                records::resolve(&shared.read_bytes, client, topic, &partitions, position, Isolation::Committed)
+                records::resolve(&caller.read_bytes, client, topic, &partitions, position, Isolation::Committed)
                     .await?;
             let offsets = partitions.iter().filter_map(|&partition| Some((partition, cursor.get(partition)?)));
             if is_in_range {

@@ -2,10 +2,7 @@
 
 use std::time::SystemTime;
 
-use axum::{
-    extract::State,
-    http::{StatusCode, Uri},
-};
+use axum::http::{StatusCode, Uri};
 use quorate::{Isolation, OutlookInfo};
 use quorate_views::{OutlookView, RecoverView, RecoveryPlanView, TrimmedView, Verdict, transactions_at_risk};
 use serde::Deserialize;
@@ -18,7 +15,6 @@ use super::{
     path_params::{OfPartition, OfTopic},
 };
 use crate::{
-    Shared,
     caller::Caller,
     problem::Problem,
     query::{InPath, Query},
@@ -53,7 +49,6 @@ pub(super) struct Trim {
     ),
 )]
 pub(super) async fn trim(
-    State(shared): State<Shared>,
     caller: Caller,
     InPath(of): InPath<OfPartition>,
     uri: Uri,
@@ -74,9 +69,9 @@ pub(super) async fn trim(
     }
     // A trim may pass open transactions, but -N counts the records that readers see.
     let isolation = if matches!(position, Position::Newest(_)) { Isolation::Committed } else { Isolation::Uncommitted };
-    let found = records::resolve(&shared.read_bytes, client, &info, &[partition], position, isolation).await?;
+    let found = records::resolve(&caller.read_bytes, client, &info, &[partition], position, isolation).await?;
     let ends =
-        records::resolve(&shared.read_bytes, client, &info, &[partition], Position::Last, Isolation::Uncommitted)
+        records::resolve(&caller.read_bytes, client, &info, &[partition], Position::Last, Isolation::Uncommitted)
             .await?;
     let (before, end) = (found.get(partition).unwrap_or_default(), ends.get(partition).unwrap_or_default());
     if before > end {

@@ -80,7 +80,7 @@ fn table(periods: &[RestorePeriod]) -> Markup {
 
 /// Renders nothing if the user may not see the status, or if it is not available.
 pub(super) async fn section(caller: &Caller) -> Markup {
-    match tokio::time::timeout(TIMEOUT, caller.client.archive(ArchiveRequest::Status)).await {
+    match tokio::time::timeout(caller.host.extended(TIMEOUT), caller.client.archive(ArchiveRequest::Status)).await {
         Ok(Ok(status)) => render(&status, "Backup"),
         _ => html! {},
     }

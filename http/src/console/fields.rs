@@ -8,10 +8,10 @@ use axum::{
     extract::{FromRequest, Request},
     http::{HeaderValue, Method, header::CONTENT_TYPE},
 };
-use tokio::sync::OwnedSemaphorePermit;
+use quorate_budget::Claim;
 
 use super::records::FORM_BYTES_MAX as RECORD_FORM_BYTES_MAX;
-use crate::{Shared, problem::Problem, records::receive};
+use crate::{Shared, caller::body_budget, problem::Problem, records::receive};
 
 /// The maximum size of a form, except the form that writes a record.
 const FORM_BYTES_MAX: usize = 256 << 10;
@@ -27,7 +27,7 @@ pub(super) struct Fields {
     pub(super) is_posted: bool,
     fields: Vec<(String, String)>,
     /// The memory reservation for the form, released when the fields are dropped.
-    _claim: Option<Arc<OwnedSemaphorePermit>>,
+    _claim: Option<Arc<Claim>>,
 }
 
 impl Fields {
@@ -63,7 +63,8 @@ impl FromRequest<Shared> for Fields {
             {
                 *kind = lower;
             }
-            let received = receive(&shared.bytes, &parts.headers, body, bytes_max, too_large).await?;
+            let budget = body_budget(&parts, shared)?;
+            let received = receive(&budget, &parts.headers, body, bytes_max, too_large).await?;
             if received.bytes.iter().filter(|byte| **byte == b'&').count() >= FIELDS_MAX {
                 return Err(too_large());
             }

@@ -4,7 +4,6 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use axum::{
     body::{Body, Bytes},
-    extract::State,
     http::{
         HeaderMap, StatusCode, Uri,
         header::{CONTENT_LENGTH, CONTENT_TYPE},
@@ -31,7 +30,6 @@ use super::{
     tags::Tags,
 };
 use crate::{
-    Shared,
     caller::Caller,
     problem::Problem,
     query::{self, InPath, Query},
@@ -87,7 +85,6 @@ pub(super) struct Answer {
     )
 )]
 pub(super) async fn append(
-    State(shared): State<Shared>,
     caller: Caller,
     InPath(topic): InPath<String>,
     uri: Uri,
@@ -102,12 +99,11 @@ pub(super) async fn append(
         tags = Tags::of_partition(&caller.client, &topic, partition).await?;
         tags.accept(&mut headers)?;
     }
-    Ok(tags.issue(handle(shared, caller, topic, None, uri, headers, body).await))
+    Ok(tags.issue(handle(caller, topic, None, uri, headers, body).await))
 }
 
 /// Appends the records of a request to a topic, or to one key.
 pub(super) async fn handle(
-    shared: Shared,
     caller: Caller,
     found: TopicInfo,
     target: Option<Target>,
@@ -151,7 +147,7 @@ pub(super) async fn handle(
         let part = target.append(&caller.client, &found, options.idempotency_key.clone(), records).await?;
         Ok((entity_tag(Some(part.last_offset())), json(&Answer { appended: vec![part], warning })?).into_response())
     };
-    let mut received = match receive(&shared.bytes, &headers, body, bytes_max, too_large).await {
+    let mut received = match receive(&caller.bytes, &headers, body, bytes_max, too_large).await {
         Ok(received) => received,
         Err(problem) if form == Form::One || target.is_some() => return Err(problem),
         Err(problem) => return Err(upload.advise(&found, problem).await),
@@ -176,7 +172,7 @@ pub(super) async fn handle(
     if count > RECORDS_MAX || keys_bytes > BATCH_BYTES_MAX {
         return Err(if target.is_some() { too_large() } else { upload.advise(&found, too_large()).await });
     }
-    received.reserve(&shared.bytes, bytes.len(), count * RECORD_OVERHEAD + keys_bytes).await?;
+    received.reserve(&caller.bytes, bytes.len(), count * RECORD_OVERHEAD + keys_bytes).await?;
     let records = match form {
         Form::Json => decode::records(&bytes, now_ms(), has_json_values)?,
         Form::One | Form::Lines => lines(&bytes, key.as_ref(), now_ms()),

@@ -13,6 +13,7 @@ use axum::{
 };
 use bytes::BytesMut;
 use futures::StreamExt;
+use quorate_budget::Claim;
 use quorate_cluster_config::limits::{CLIENT_BYTES_PER_SECOND_MIN, CLIENT_STALLED_MAX};
 use tokio::{sync::OwnedSemaphorePermit, time::timeout_at};
 
@@ -25,7 +26,7 @@ const COPIES: usize = 2;
 #[derive(Debug, Default)]
 pub(crate) struct Received {
     pub(crate) bytes: Bytes,
-    pub(crate) claim: Option<OwnedSemaphorePermit>,
+    pub(crate) claim: Option<Claim>,
     overdraft: Option<OwnedSemaphorePermit>,
 }
 
@@ -38,14 +39,17 @@ impl Received {
         extra_bytes: usize,
     ) -> Result<(), Problem> {
         let needed = COPIES * body_bytes + extra_bytes;
-        match &mut self.claim {
-            None => self.claim = Some(budget.claim(needed).await?),
-            Some(claim) if needed > claim.num_permits() && self.overdraft.is_none() => tokio::select! {
-                biased;
-                more = budget.claim(needed - claim.num_permits()) => claim.merge(more?),
-                overdraft = budget.overdraft() => self.overdraft = overdraft,
+        let missing = needed.saturating_sub(self.claim.as_ref().map_or(0, Claim::units));
+        if missing == 0 || self.overdraft.is_some() {
+            return Ok(());
+        }
+        tokio::select! {
+            biased;
+            more = budget.claim(missing) => match &mut self.claim {
+                Some(claim) => claim.merge(more?),
+                None => self.claim = Some(more?),
             },
-            Some(_) => {}
+            overdraft = budget.overdraft() => self.overdraft = overdraft,
         }
         Ok(())
     }

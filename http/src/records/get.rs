@@ -151,16 +151,17 @@ pub(super) async fn respond(
                 "{name} applies only to existing records: instead of following or waiting, repeat the request with its Quorate-Next as ?from="
             )));
         }
-        return search::respond(&shared, &caller.client, &info, key.as_ref(), (&parts.uri, &query)).await;
+        return search::respond(&shared, &caller, &info, key.as_ref(), (&parts.uri, &query)).await;
     }
     let only = key.as_ref().map(|key| partition_of_key(key, info.config.partitions)).or(options.partition);
     let (partitions, isolation) = (position::partitions(&info, only)?, options.isolation);
     let cursor =
-        position::resolve(&shared.read_bytes, &caller.client, &info, &partitions, options.from, isolation).await?;
+        position::resolve(&caller.read_bytes, &caller.client, &info, &partitions, options.from, isolation).await?;
     let has_end = !is_socket && !is_events && !options.follow;
     if !has_end {
-        read::check(&caller.client, &info, &cursor).await?;
+        read::check(&caller, &info, &cursor).await?;
     }
+    let within = caller.host.extended(super::outage::PARTITION_TIMEOUT);
     let subscribe = |shared, caller, info, cursor| {
         Subscriber::new(shared, caller, info, only, cursor, isolation).of_key(key.clone())
     };
@@ -182,9 +183,8 @@ pub(super) async fn respond(
         Some(key) => Some(keys::version(&caller.client, &info, key).await?).filter(|version| version.is_indexed),
         None => None,
     };
-    let mut page = page::gather(&shared, &caller.client, &info, cursor.clone(), limit, isolation, key.as_ref())
-        .await?
-        .map_err(gap_problem)?;
+    let mut page =
+        page::gather(&caller, &info, cursor.clone(), limit, isolation, key.as_ref()).await?.map_err(gap_problem)?;
     let client = caller.client.clone();
     if page.parts.is_empty() && !options.wait.is_zero() {
         let mut subscriber = subscribe(shared, caller, info.clone(), page.next.clone());
@@ -208,7 +208,7 @@ pub(super) async fn respond(
     let mut open = Vec::new();
     if page.parts.is_empty() && key.is_none() && isolation == Isolation::Committed {
         let read: Vec<_> = info.partitions.iter().filter(|of| partitions.contains(&of.index)).cloned().collect();
-        open = quorate_views::open_transactions(&client, &info, &read, super::outage::PARTITION_TIMEOUT).await;
+        open = quorate_views::open_transactions(&client, &info, &read, within).await;
     }
     let held_back = (!open.is_empty()).then_some([("quorate-held-back", "true")]);
     Ok(tags.issue((keys::entity_tag(tag), held_back, page_answer(page, &parts.uri))))

@@ -75,12 +75,11 @@ pub(super) fn entity_tag(offset: Option<u64>) -> Option<[(HeaderName, String); 1
         (status = "default", description = "Any other error", body = Problem, content_type = "application/problem+json"),
     )
 )]
-pub(super) async fn value(State(shared): State<Shared>, caller: Caller, uri: Uri) -> Result<Response, Problem> {
+pub(super) async fn value(caller: Caller, uri: Uri) -> Result<Response, Problem> {
     let ((topic, key), client) = (topic_and_key(&uri)?, &caller.client);
     Query::read(&uri, &[])?;
     let topic = client.topic(&topic).await?;
-    Ok((searched_partition(client, &topic, &key).await?, last_value(&shared, client, &topic, key).await)
-        .into_response())
+    Ok((searched_partition(client, &topic, &key).await?, last_value(&caller, &topic, key).await).into_response())
 }
 
 /// Returns the header that names the only partition which is searched, if others may have records of the key.
@@ -95,13 +94,13 @@ async fn searched_partition(
 
 /// Returns the last record of a key with its offset and its memory, if it has one.
 pub(crate) async fn last_record(
-    shared: &Shared,
-    client: &Client,
+    caller: &Caller,
     topic: &TopicInfo,
     key: &Bytes,
 ) -> Result<Option<(u64, Record, ReadersClaim)>, Problem> {
+    let client = &caller.client;
     let (budget, partition, isolation) =
-        (&shared.read_bytes, partition_of_key(key, topic.config.partitions), Isolation::Committed);
+        (&caller.read_bytes, partition_of_key(key, topic.config.partitions), Isolation::Committed);
     let fetch = Fetch { budget, client, topic, partition, from: 0, isolation, key: Some(key), bytes: 1, timeout: None };
     let failed = |error| match error {
         FetchError::Unreadable(found) => Problem::new(
@@ -122,11 +121,12 @@ pub(crate) async fn last_record(
     Ok(found.sink.0.map(|(offset, record)| (offset, record, found.claim)))
 }
 
-async fn last_value(shared: &Shared, client: &Client, topic: &TopicInfo, key: Bytes) -> Result<Response, Problem> {
+async fn last_value(caller: &Caller, topic: &TopicInfo, key: Bytes) -> Result<Response, Problem> {
+    let client = &caller.client;
     let tags = Tags::of_key(client, topic, &key).await?;
     let missing = |why| Problem::new(StatusCode::NOT_FOUND, "unknown-record", format!("topic {} {why}", topic.name));
     let (offset, record, claim) =
-        last_record(shared, client, topic, &key).await?.ok_or_else(|| missing("has no record with this key"))?;
+        last_record(caller, topic, &key).await?.ok_or_else(|| missing("has no record with this key"))?;
     let Some(value) = record.value else {
         return Ok(tags.issue(missing("has a tombstone for this key").with_end(offset)));
     };
@@ -227,18 +227,14 @@ pub(super) async fn records(
         (status = "default", description = "Any other error", body = Problem, content_type = "application/problem+json"),
     )
 )]
-pub(super) async fn append(
-    State(shared): State<Shared>,
-    caller: Caller,
-    request: Request,
-) -> Result<Response, Problem> {
+pub(super) async fn append(caller: Caller, request: Request) -> Result<Response, Problem> {
     let (mut parts, body) = request.into_parts();
     let (topic, key) = topic_and_key(&parts.uri)?;
     let topic = caller.client.topic(&topic).await?;
     let tags = Tags::of_key(&caller.client, &topic, &key).await?;
     tags.accept(&mut parts.headers)?;
     let target = Target { key, expected: expected(&parts.headers)? };
-    Ok(tags.issue(append::handle(shared, caller, topic, Some(target), parts.uri, parts.headers, body).await))
+    Ok(tags.issue(append::handle(caller, topic, Some(target), parts.uri, parts.headers, body).await))
 }
 
 /// The key of an append, and its condition.

@@ -10,7 +10,7 @@ use futures::{
 use quorate::{Client, OffsetQuery, PartitionIndex, TopicName};
 use tokio::time::{sleep, timeout};
 
-/// The maximum time that one partition may block a reader. Most leader changes take less.
+/// The maximum time that one partition may block a reader. Most leader changes take less. The host extends it.
 pub(super) const PARTITION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the partition once it responds, even with a permanent error, which the next read reports.
@@ -24,12 +24,14 @@ async fn until_answered(client: Client, topic: TopicName, partition: PartitionIn
 }
 
 /// Returns the partitions that do not respond in time.
-pub(super) async fn silent(client: &Client, topic: &TopicName, partitions: &[PartitionIndex]) -> Vec<PartitionIndex> {
+pub(super) async fn silent(
+    client: &Client,
+    topic: &TopicName,
+    partitions: &[PartitionIndex],
+    within: Duration,
+) -> Vec<PartitionIndex> {
     let asked = partitions.iter().map(|partition| async move {
-        timeout(PARTITION_TIMEOUT, until_answered(client.clone(), topic.clone(), *partition))
-            .await
-            .is_err()
-            .then_some(*partition)
+        timeout(within, until_answered(client.clone(), topic.clone(), *partition)).await.is_err().then_some(*partition)
     });
     join_all(asked).await.into_iter().flatten().collect()
 }

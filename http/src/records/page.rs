@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use quorate::{Client, Isolation, TopicInfo};
+use quorate::{Isolation, TopicInfo};
 use tokio::time::timeout;
 
 use super::{
@@ -13,7 +13,7 @@ use super::{
     outage,
     read::{Found, Gap, Size, read},
 };
-use crate::{Shared, problem::Problem};
+use crate::{caller::Caller, problem::Problem};
 
 /// The maximum number of records per response.
 pub(super) const RECORDS_MAX: usize = 10_000;
@@ -36,14 +36,15 @@ pub(super) struct Page {
 
 /// Reads at most `limit` records from the cursor on, or finds a gap at the cursor.
 pub(super) async fn gather(
-    shared: &Shared,
-    client: &Client,
+    caller: &Caller,
     topic: &TopicInfo,
     mut next: Cursor,
     limit: usize,
     isolation: Isolation,
     key: Option<&Bytes>,
 ) -> Result<Result<Page, Gap>, Problem> {
+    let client = &caller.client;
+    let within = caller.host.extended(outage::PARTITION_TIMEOUT);
     // One busy partition must not starve the others.
     let share = limit.div_ceil(next.len().max(1));
     let (mut parts, mut records, mut text) = (Vec::new(), limit, TEXT_BYTES_MAX);
@@ -55,7 +56,7 @@ pub(super) async fn gather(
     // Reads that took too long. After two, the cause is not a partition, and nothing is gained by trying each.
     let mut timeouts = 0;
     let mut expected = 0;
-    let with_short_timeout = shared.read_bytes.with_short_timeout();
+    let with_short_timeout = caller.read_bytes.with_short_timeout();
     while records > 0
         && text > 0
         && let Some(partition) = partitions.pop_front()
@@ -67,17 +68,15 @@ pub(super) async fn gather(
         let wanted = share.min(records);
         let bytes = (wanted * RECORD_BYTES).clamp(READ_BYTES_MIN, READ_BYTES_MAX);
         let size = Size { text_bytes: text.min(PART_BYTES_MAX), records: wanted };
-        let budget = if parts.is_empty() { &shared.read_bytes } else { &with_short_timeout };
+        let budget = if parts.is_empty() { &caller.read_bytes } else { &with_short_timeout };
         let fetch = Fetch { budget, client, topic, partition, from, isolation, key, bytes, timeout: None };
         let reading = read(fetch, size, &mut expected);
         let has_no_timeout = parts.is_empty() && (partitions.is_empty() || late.contains(&partition) || timeouts > 1);
-        let Ok(found) =
-            (if has_no_timeout { Ok(reading.await) } else { timeout(outage::PARTITION_TIMEOUT, reading).await })
-        else {
+        let Ok(found) = (if has_no_timeout { Ok(reading.await) } else { timeout(within, reading).await }) else {
             timeouts += 1;
             if timeouts == 1 {
                 // All at once, because many may have lost the same nodes.
-                late = outage::silent(client, &topic.name, partitions.make_contiguous()).await;
+                late = outage::silent(client, &topic.name, partitions.make_contiguous(), within).await;
                 partitions.retain(|other| !late.contains(other));
                 partitions.extend(&late);
             } else if !parts.is_empty() {

@@ -1,7 +1,6 @@
 //! Endpoints for the offsets of a partition and the value of a single record.
 
 use axum::{
-    extract::State,
     http::{StatusCode, Uri, header},
     response::{IntoResponse, Response},
 };
@@ -10,7 +9,6 @@ use serde::Serialize;
 
 use super::{json, position::unknown_partition, read};
 use crate::{
-    Shared,
     caller::Caller,
     problem::Problem,
     query::{self, InPath, Query},
@@ -84,7 +82,6 @@ pub(super) async fn offsets(
     )
 )]
 pub(super) async fn value(
-    State(shared): State<Shared>,
     caller: Caller,
     InPath((topic, partition, offset)): InPath<(String, String, String)>,
     uri: Uri,
@@ -96,7 +93,7 @@ pub(super) async fn value(
     if partition >= topic.config.partitions {
         return Err(unknown_partition(&topic, partition));
     }
-    let Some(value) = read::value(&shared, &caller.client, &topic, partition, offset, isolation).await? else {
+    let Some(value) = read::value(&caller, &topic, partition, offset, isolation).await? else {
         return Ok(StatusCode::NO_CONTENT.into_response());
     };
     let file = format!("attachment; filename=\"{}-{partition}-{offset}\"", topic.name.topic);

@@ -14,7 +14,7 @@ use super::{
     single::{Lookup, lookup},
 };
 use crate::{
-    Shared,
+    caller::Caller,
     problem::{Problem, UnreadableRecords},
 };
 
@@ -111,10 +111,10 @@ pub(super) async fn read(fetch: Fetch<'_>, size: Size, expected: &mut usize) -> 
 
 /// Checks for permanent errors, such as a missing permission, before a stream starts. Transient errors are ignored,
 /// because a browser would not reconnect after an error status.
-pub(super) async fn check(client: &Client, topic: &TopicInfo, cursor: &Cursor) -> Result<(), Problem> {
+pub(super) async fn check(caller: &Caller, topic: &TopicInfo, cursor: &Cursor) -> Result<(), Problem> {
     let Some(partition) = cursor.partitions().next() else { return Ok(()) };
-    let reading = client.read_raw(topic, partition, cursor.get(partition).unwrap_or_default(), 1);
-    match timeout(outage::PARTITION_TIMEOUT, reading).await {
+    let reading = caller.client.read_raw(topic, partition, cursor.get(partition).unwrap_or_default(), 1);
+    match timeout(caller.host.extended(outage::PARTITION_TIMEOUT), reading).await {
         Ok(Err(error)) if !error.is_retryable() && !matches!(error, Error::OffsetOutOfRange { .. }) => {
             Err(error.into())
         }
@@ -124,14 +124,14 @@ pub(super) async fn check(client: &Client, topic: &TopicInfo, cursor: &Cursor) -
 
 /// The value of one record.
 pub(super) async fn value(
-    shared: &Shared,
-    client: &Client,
+    caller: &Caller,
     topic: &TopicInfo,
     partition: PartitionIndex,
     offset: u64,
     isolation: Isolation,
 ) -> Result<Option<Bytes>, Problem> {
-    match lookup(&shared.read_bytes, client, topic, partition, offset, isolation).await {
+    let client = &caller.client;
+    match lookup(&caller.read_bytes, client, topic, partition, offset, isolation).await {
         Ok(Lookup::Record(record, claim)) => Ok(record.value.map(|value| claim.hold(value))),
         Ok(Lookup::Removed { next_offset }) => Err(removed(partition, offset, next_offset)),
         Ok(Lookup::End) => {

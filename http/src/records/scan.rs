@@ -54,7 +54,7 @@ pub(super) async fn scan(
     rows_max: usize,
 ) -> Result<Result<Matches, Gap>, Problem> {
     let (selection, deadline, mut page) = (Arc::new(selection), Instant::now() + SCAN_TIME, Matches::default());
-    let with_short_timeout = shared.read_bytes.with_short_timeout();
+    let with_short_timeout = fetch.budget.with_short_timeout();
     for partition in ends.partitions() {
         while let Some((from, end)) = next.get(partition).zip(ends.get(partition)).filter(|(from, end)| from < end) {
             if page.rows >= rows_max

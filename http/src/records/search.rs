@@ -5,7 +5,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use bytes::Bytes;
-use quorate::{Client, Isolation, TimeKind, TopicInfo, partition_of_key};
+use quorate::{Isolation, TimeKind, TopicInfo, partition_of_key};
 use quorate_views::{RecordFilter, RecordLayout};
 
 use super::{
@@ -19,6 +19,7 @@ use super::{
 };
 use crate::{
     Shared,
+    caller::Caller,
     problem::{Problem, insert_next},
     query::Query,
 };
@@ -56,12 +57,13 @@ pub(crate) struct SearchPage {
 
 pub(crate) async fn search(
     shared: &Shared,
-    client: &Client,
+    caller: &Caller,
     topic: &TopicInfo,
     key: Option<&Bytes>,
     (uri, query): (&Uri, &Query),
     (write, rows_default): (WriteRow, usize),
 ) -> Result<SearchPage, Problem> {
+    let client = &caller.client;
     let ReadOptions { partition, from, limit, isolation, .. } =
         ReadOptions::read(query, &HeaderMap::new(), key.is_some())?;
     let until = query.text("until")?.map_or(Ok(Position::Last), str::parse).map_err(Problem::malformed)?;
@@ -89,7 +91,7 @@ pub(crate) async fn search(
     let filter = RecordFilter::new(query.text("grep")?, &conditions).map_err(Problem::malformed)?;
 
     let only = key.map(|key| partition_of_key(key, topic.config.partitions)).or(partition);
-    let (budget, partitions) = (&shared.read_bytes, position::partitions(topic, only)?);
+    let (budget, partitions) = (&caller.read_bytes, position::partitions(topic, only)?);
     let given = match &from {
         Position::First => Vec::new(),
         Position::After(cursor) => cursor.partitions().collect(),
@@ -97,7 +99,7 @@ pub(crate) async fn search(
     };
     let mut next = position::resolve(budget, client, topic, &partitions, from, isolation).await?;
     let _turn = shared.searches.turn().await?;
-    let ends = ends(shared, client, topic, &partitions, until, isolation).await?;
+    let ends = ends(caller, topic, &partitions, until, isolation).await?;
     let url = |cursor: &str| {
         let is_kept = |given: &&str| !matches!(given.split('=').next(), Some("" | "from" | "until"));
         let kept: String =
@@ -124,15 +126,15 @@ pub(crate) async fn search(
 
 /// Resolves the end of a search to existing offsets. Waits for a transaction that holds back acknowledged records before it.
 async fn ends(
-    shared: &Shared,
-    client: &Client,
+    caller: &Caller,
     topic: &TopicInfo,
     partitions: &[u32],
     until: Position,
     isolation: Isolation,
 ) -> Result<Cursor, Problem> {
+    let client = &caller.client;
     let wanted_by = if matches!(until, Position::Newest(_)) { isolation } else { Isolation::Uncommitted };
-    let mut ends = position::resolve(&shared.read_bytes, client, topic, partitions, until, wanted_by).await?;
+    let mut ends = position::resolve(&caller.read_bytes, client, topic, partitions, until, wanted_by).await?;
     let mut readable = position::ends(client, topic, partitions, isolation).await?;
     let short: Vec<_> = partitions.iter().copied().filter(|index| readable.get(*index) < ends.get(*index)).collect();
     if !short.is_empty() && isolation == Isolation::Committed {
@@ -148,7 +150,7 @@ async fn ends(
 /// Responds with one page as NDJSON or CSV.
 pub(super) async fn respond(
     shared: &Shared,
-    client: &Client,
+    caller: &Caller,
     topic: &TopicInfo,
     key: Option<&Bytes>,
     (uri, query): (&Uri, &Query),
@@ -167,7 +169,7 @@ pub(super) async fn respond(
         Some(_) => return Err(Problem::malformed("format must be json, or csv without json_values")),
     };
     let SearchPage { matches, left, next_url, cursor } =
-        search(shared, client, topic, key, (uri, query), (write, RECORDS_MAX)).await?;
+        search(shared, caller, topic, key, (uri, query), (write, RECORDS_MAX)).await?;
     let file = format!("attachment; filename=\"{}{}.csv\"", topic.name.topic, if left > 0 { "-partial" } else { "" });
     let attachment = head.is_some().then_some([(header::CONTENT_DISPOSITION, file)]);
     let parts: Vec<Bytes> = head.map(Bytes::from).into_iter().chain(matches.parts).collect();

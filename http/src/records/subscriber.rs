@@ -21,6 +21,7 @@ use super::{
 };
 use crate::{
     Shared,
+    budget::ReadersBudget,
     caller::Caller,
     host::{Host, Visitor},
     problem::Problem,
@@ -48,6 +49,7 @@ pub(super) struct Subscriber {
     /// nodes.
     login: Option<(LoginName, Option<[u8; 32]>)>,
     visitor: Visitor,
+    budget: ReadersBudget,
     topic: TopicInfo,
     key: Key,
     /// The partition that is read, if it is one only.
@@ -86,6 +88,7 @@ impl Subscriber {
             shared,
             login: caller.login.map(|login| (login, mark)),
             visitor: caller.visitor,
+            budget: caller.read_bytes,
             topic,
             key,
             only,
@@ -194,8 +197,9 @@ impl Subscriber {
     /// Joins a feed. Earlier records are read afterward, so that none is missed.
     async fn join(&mut self) -> Result<(), Problem> {
         let client = self.client()?;
-        let Self { shared, topic, key, .. } = self;
-        let feed = shared.tails.join(&shared.read_bytes, &client, &topic.name, key).await?;
+        let Self { shared, budget, topic, key, .. } = self;
+        let within = shared.host.extended(outage::PARTITION_TIMEOUT);
+        let feed = shared.tails.join(budget, &client, &topic.name, key, within).await?;
         let now = client.topic(&topic.name).await?;
         if now.id != topic.id {
             return Err(replaced(&topic.name));
@@ -222,15 +226,15 @@ impl Subscriber {
         }
         let (client, next) = (self.client()?, self.cursor.get(partition).unwrap_or_default());
         let has_no_timeout = self.back.take() == Some(partition) || self.only.is_some();
-        let Self { shared, topic, key, read_bytes, .. } = self;
+        let within = self.shared.host.extended(outage::PARTITION_TIMEOUT);
+        let Self { budget, topic, key, read_bytes, .. } = self;
         // Each read fetches its batch whole. In steps of 256 KiB, a batch of 8 MiB gave only 68,000 records/s.
         let size = Size { text_bytes: READ.text_bytes.max(*read_bytes / 6), ..READ };
-        let (budget, isolation, bytes) = (&shared.read_bytes, key.isolation, READ_BYTES);
+        let (isolation, bytes) = (key.isolation, READ_BYTES);
         let fetch =
             Fetch { budget, client: &client, topic, partition, from: next, isolation, key: None, bytes, timeout: None };
         let reading = read(fetch, size, read_bytes);
-        let found =
-            if has_no_timeout { Some(reading.await) } else { timeout(outage::PARTITION_TIMEOUT, reading).await.ok() };
+        let found = if has_no_timeout { Some(reading.await) } else { timeout(within, reading).await.ok() };
         self.behind.pop_front();
         let Some(found) = found.filter(|found| !found.as_ref().is_err_and(|problem| problem.retryable)) else {
             self.awaited.add(client, topic.name.clone(), partition);
@@ -257,8 +261,7 @@ impl Subscriber {
         let (Some(key), Some(partition), client) = (&self.record_key, self.only, &self.client()?) else {
             return Ok(None);
         };
-        let (budget, topic, from) =
-            (&self.shared.read_bytes, &self.topic, self.cursor.get(partition).unwrap_or_default());
+        let (budget, topic, from) = (&self.budget, &self.topic, self.cursor.get(partition).unwrap_or_default());
         let isolation = Isolation::Committed;
         let fetch = Fetch {
             budget,

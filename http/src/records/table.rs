@@ -5,7 +5,6 @@ use std::{cmp::Reverse, mem::take};
 
 use axum::{
     body::{Body, Bytes},
-    extract::State,
     http::{StatusCode, Uri, header},
     response::{IntoResponse, Response},
 };
@@ -14,7 +13,6 @@ use quorate_views::RecordView;
 
 use super::{encode::PIECE_BYTES, position, stream};
 use crate::{
-    Shared,
     budget::{ReadersBudget, ReadersClaim},
     caller::Caller,
     problem::Problem,
@@ -47,19 +45,14 @@ const SMALL_TABLES_MAX: usize = 8;
         (status = "default", description = "Any other error", body = Problem, content_type = "application/problem+json"),
     )
 )]
-pub(super) async fn table(
-    State(shared): State<Shared>,
-    caller: Caller,
-    InPath(topic): InPath<String>,
-    uri: Uri,
-) -> Result<Response, Problem> {
+pub(super) async fn table(caller: Caller, InPath(topic): InPath<String>, uri: Uri) -> Result<Response, Problem> {
     let (topic, query) = (query::topic(&topic)?, Query::read(&uri, &["partition", "key"])?);
     let only = query.parsed("partition", "a partition number, starting at 0")?;
     let info = caller.client.topic(&topic).await?;
     let partitions = position::partitions(&info, only)?;
     caller.client.wait_until_readable(&info, &partitions).await?;
     let key = query.bytes("key");
-    let (records, claim) = load(&shared.read_bytes, &caller.client, &topic, &partitions, key).await?;
+    let (records, claim) = load(&caller.read_bytes, &caller.client, &topic, &partitions, key).await?;
     if key.is_some() && records.is_empty() {
         let detail = format!("topic {topic} has no value for this key");
         return Err(Problem::new(StatusCode::NOT_FOUND, "unknown-record", detail));
@@ -67,7 +60,7 @@ pub(super) async fn table(
     let misplaced = quorate_views::misplaced_keys(&records, info.config.partitions);
     let (name, misplaced) = (topic.to_string(), (misplaced > 0).then_some([("quorate-misplaced-keys", misplaced)]));
     let measure = move || (records.iter().map(|record| view(&name, record).json_size() + 1).sum::<usize>(), records);
-    let (size, records) = shared.read_bytes.decode(measure).await?;
+    let (size, records) = caller.read_bytes.decode(measure).await?;
     let headers = [
         (header::CONTENT_TYPE, "application/x-ndjson".to_owned()),
         (header::CACHE_CONTROL, "no-store".to_owned()),

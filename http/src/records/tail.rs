@@ -76,17 +76,19 @@ type Reader = Arc<OnceCell<WeakSender<Arc<Lines>>>>;
 pub(crate) struct Tails(Mutex<HashMap<Key, Reader>>);
 
 impl Tails {
-    /// Subscribes to new records. The feed delivers every record appended after this call, or it closes.
+    /// Subscribes to new records. The feed delivers every record appended after this call, or it closes. It leaves out
+    /// the partitions that do not respond `within` this time.
     pub(super) async fn join(
         &self,
         bytes: &ReadersBudget,
         client: &Client,
         topic: &TopicName,
         key: &Key,
+        within: Duration,
     ) -> Result<Feed, Problem> {
         for _ in 0..2 {
             let reader = self.reader(key);
-            let sender = reader.get_or_try_init(|| start(bytes, client, topic, key)).await?;
+            let sender = reader.get_or_try_init(|| start(bytes, client, topic, key, within)).await?;
             if let Some(sender) = sender.upgrade() {
                 return Ok(sender.subscribe());
             }
@@ -111,8 +113,9 @@ async fn start(
     client: &Client,
     topic: &TopicName,
     key: &Key,
+    within: Duration,
 ) -> Result<WeakSender<Arc<Lines>>, Problem> {
-    let (consumer, left_out) = consumer(client, topic, key).await?;
+    let (consumer, left_out) = consumer(client, topic, key, within).await?;
     let sender = broadcast::Sender::new(PARTS_BEHIND_MAX);
     let weak = sender.downgrade();
     let handing_out = broadcast_records(consumer, topic.to_string(), bytes.clone(), sender);
@@ -128,17 +131,22 @@ async fn start(
 }
 
 /// A consumer at the end of the partitions, and those that it leaves out because they have no leader.
-async fn consumer(client: &Client, topic: &TopicName, key: &Key) -> Result<(Consumer, Option<LeftOut>), Problem> {
+async fn consumer(
+    client: &Client,
+    topic: &TopicName,
+    key: &Key,
+    within: Duration,
+) -> Result<(Consumer, Option<LeftOut>), Problem> {
     let builder = || client.consumer(topic).from(Position::Last).fetch_bytes(PART_BYTES).isolation(key.isolation);
     if let Some(partition) = key.partition {
         return Ok((builder().partitions(vec![partition]).build().await?, None));
     }
-    if let Ok(consumer) = timeout(outage::PARTITION_TIMEOUT, builder().build()).await {
+    if let Ok(consumer) = timeout(within, builder().build()).await {
         return Ok((consumer?, None));
     }
     let of = client.topic(topic).await?.config.partitions;
     let mut partitions: Vec<_> = (0..of).collect();
-    let silent = outage::silent(client, topic, &partitions).await;
+    let silent = outage::silent(client, topic, &partitions, within).await;
     partitions.retain(|partition| !silent.contains(partition));
     match (partitions.is_empty(), silent.is_empty()) {
         (true, _) => Err(Problem::not_ready(format!("no partition of topic {topic} has a leader"))),

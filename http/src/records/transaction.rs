@@ -141,18 +141,18 @@ pub(super) async fn write(
             "a transaction over HTTP is limited to {RECORDS_MAX} records and {BATCH_BYTES_MAX} uncompressed bytes: write a larger one with the SDK or `quorate produce TOPIC --atomic`"
         ))
     };
-    let mut received = receive(&shared.bytes, &headers, body, BATCH_BYTES_MAX, too_large).await?;
+    let mut received = receive(&caller.bytes, &headers, body, BATCH_BYTES_MAX, too_large).await?;
     let bytes = text(std::mem::take(&mut received.bytes))?;
     let count = decode::lines(&bytes, false).count();
     if count > RECORDS_MAX {
         return Err(too_large());
     }
-    received.reserve(&shared.bytes, bytes.len(), count * RECORD_OVERHEAD).await?;
+    received.reserve(&caller.bytes, bytes.len(), count * RECORD_OVERHEAD).await?;
     let topics = parse(&caller.client, &bytes, query.flag("json_values")?).await?;
     let partition_count: usize =
         topics.iter().map(|(topic, records)| records.len().min(topic.config.partitions as usize)).sum();
     received
-        .reserve(&shared.bytes, bytes.len(), count * RECORD_OVERHEAD + partition_count * PARTITION_OVERHEAD)
+        .reserve(&caller.bytes, bytes.len(), count * RECORD_OVERHEAD + partition_count * PARTITION_OVERHEAD)
         .await?;
     let mut producer = build(builder).await?;
     let writing = async {

@@ -110,7 +110,7 @@ async fn the_framing_of_a_multipart_form_is_not_stored() {
 #[tokio::test(flavor = "multi_thread")]
 async fn uploads_that_fill_the_memory_do_not_wait_for_each_other() {
     let api = start(1, 1).await;
-    // Four of these have all 32 MiB when they end, and each needs more for its records.
+    // Four of these have the client's 24 MiB and the overdraft when they end, and each needs more for its records.
     let file = format!("{}\n", "x".repeat(1023)).repeat(4096);
     let barrier = std::sync::Arc::new(tokio::sync::Barrier::new(4));
     let uploads = (0..4).map(|_| {
@@ -124,6 +124,33 @@ async fn uploads_that_fill_the_memory_do_not_wait_for_each_other() {
     for answer in join_all(uploads).await {
         assert_eq!(answer.status, 200, "{}", answer.text());
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_uploads_and_untaken_responses_of_one_client_leave_memory_for_another() {
+    let api = start(1, 1).await;
+    api.post(RECORDS, &[], "x".repeat(1_000_000)).await;
+    let of_other = |mut request: Request<Body>| {
+        let from = ([127, 0, 0, 2], 50_000).into();
+        request.extensions_mut().insert(quorate_http::Visitor { from, is_encrypted: false, certified: None });
+        request
+    };
+    let value = || Request::get("/v1/topics/orders/partitions/0/records/0").body(Body::empty()).unwrap();
+    let mut untaken = Vec::new();
+    while let Ok(response) = timeout(Duration::from_secs(2), api.begin(value())).await {
+        untaken.push(response);
+    }
+    assert_eq!(api.send(of_other(value())).await.status, 200, "beside {} responses", untaken.len());
+    let large = format!("{}\n", "x".repeat(1023)).repeat(7 << 10);
+    let upload = api.post(LINES, &[("content-length", &large.len().to_string())], large).await;
+    assert_eq!(upload.status, 200, "beside its own responses: {}", upload.text());
+    drop(untaken);
+
+    let endless = || Body::from_stream(stream::pending::<Result<String, io::Error>>());
+    let mut uploads = Box::pin(join_all((0..5).map(|_| api.post(LINES, &[("content-length", "4194304")], endless()))));
+    assert!(timeout(Duration::from_secs(1), &mut uploads).await.is_err());
+    let append = api.send(of_other(Request::post(RECORDS).body(Body::from("one")).unwrap())).await;
+    assert_eq!(append.status, 200, "{}", append.text());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -161,7 +188,7 @@ async fn values_hold_their_memory_until_they_are_taken_and_pages_get_shorter_mea
         api.post(RECORDS, &[], "x".repeat(1_000_000)).await;
     }
     let value = || Request::get("/v1/topics/orders/partitions/0/records/0").body(Body::empty()).unwrap();
-    let untaken = join_all((0..13).map(|_| api.begin(value()))).await;
+    let untaken = join_all((0..9).map(|_| api.begin(value()))).await;
     // A request that waits for memory gives up after 5 s.
     let page = timeout(Duration::from_millis(4_900), api.get(RECORDS)).await.unwrap();
     assert_eq!(values(&page).len(), 1);

@@ -12,13 +12,13 @@ use crate::{
 };
 
 const RECORDS: &str = "/v1/topics/orders/records";
-/// The readers' share of the budget in these tests.
+/// What one client's readers may hold in these tests: three quarters of half of the budget.
 const SHARE: usize = 4 << 20;
 
 /// Returns an API with a small budget, and `count` compressed records with this value.
 async fn with(value: &str, count: usize) -> Api {
     let mut api = start(1, 1).await;
-    api.limit_memory(2 * SHARE);
+    api.limit_memory(8 * SHARE / 3);
     let producer = api.client.producer(&name("orders")).compression(Compression::Zstd).build().await.unwrap();
     for _ in 0..count {
         drop(producer.send(Record::new(value.to_owned(), 7).into()).await.unwrap());

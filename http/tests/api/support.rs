@@ -102,7 +102,7 @@ impl Api {
     /// Sends a request and returns the response without reading its body, for streams.
     pub(crate) async fn begin(&self, mut request: Request<Body>) -> axum::response::Response {
         let from = SocketAddr::from(([127, 0, 0, 1], 50_000));
-        request.extensions_mut().insert(Visitor { from, is_encrypted: false, certified: None });
+        request.extensions_mut().get_or_insert(Visitor { from, is_encrypted: false, certified: None });
         request.headers_mut().entry(HOST).or_insert("localhost:7301".parse().unwrap());
         self.router.clone().oneshot(request).await.unwrap()
     }

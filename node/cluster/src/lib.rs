@@ -38,11 +38,10 @@
 //! * `erasure.rs`: the check that no node has the records that compaction has removed.
 //! * `open_files.rs`: the open file limit of the process.
 //!
-//! `net/`, `budget/` and `log_limit/` are shared by all listeners of a node.
+//! `net/` and `log_limit/` are shared by all listeners of a node.
 
 pub mod advice;
 mod bootstrap;
-pub mod budget;
 mod build;
 mod certificate_renewal;
 pub mod certificates;
@@ -88,6 +87,7 @@ pub use member::Member;
 pub use metadata::{execute::ExecuteError, leader_ticks::LeaderTicks};
 pub use peer_server::{ClientServices, PeerServer};
 pub use planner::system_topics::{replication_factor, set_leaving};
+pub use quorate_budget as budget;
 pub use quorate_raft::every;
 pub use registry::{AnyReplica, Cleaner, CleanerTotals, Slot};
 pub use rejoin::Rejoiner;

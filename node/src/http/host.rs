@@ -1,7 +1,7 @@
 //! The node's implementation of [`Host`]: authenticates users for `quorate-http`, and creates SDK clients on their
 //! behalf.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use quorate::{Client, LoginName, PASSWORD};
 use quorate_http::{BoxFuture, Host, LoginRefused, Machine, Sight, Visitor};
@@ -25,6 +25,10 @@ pub(super) struct NodeHost {
 }
 
 impl Host for NodeHost {
+    fn extended(&self, timeout: Duration) -> Duration {
+        self.broker.cluster.member().map_or(timeout, |member| member.delays.extended(timeout))
+    }
+
     fn log_in<'a>(
         &'a self,
         visitor: &'a Visitor,

@@ -55,7 +55,7 @@ async fn content(caller: &Caller, group: &str, fields: &Fields) -> Result<(Name,
     let (group, topics, rights) = tokio::join!(caller.client.group(&name), caller.client.topics(), Rights::of(caller));
     let (group, topics, rights) = (group?, topics?, rights?);
     let names: BTreeMap<TopicId, TopicName> = topics.into_iter().map(|topic| (topic.id, topic.name)).collect();
-    let lags = caller.client.group_lag(&group, LAG_TIME).await;
+    let lags = caller.client.group_lag(&group, caller.host.extended(LAG_TIME)).await;
     let rows = rows(&group, &lags);
     let part = Part::of(fields, rows.len());
     let behind: u64 = lags.values().map(|lag| lag.records).sum();

@@ -66,7 +66,7 @@ async fn rows(shared: &Shared, caller: &Caller) -> Result<Vec<Group>, Problem> {
 /// Renders the groups with the highest lag as a section of another page. Renders nothing if no group lags or the query
 /// times out.
 pub(in crate::console) async fn furthest(shared: &Shared, caller: &Caller, most: usize) -> Markup {
-    let Ok(Ok(mut rows)) = timeout(SOON, rows(shared, caller)).await else { return html! {} };
+    let Ok(Ok(mut rows)) = timeout(caller.host.extended(SOON), rows(shared, caller)).await else { return html! {} };
     rows.retain(|row| row.behind.as_ref().is_some_and(|behind| behind.records > 0));
     rows.truncate(most);
     html! {

@@ -104,7 +104,7 @@ async fn find(shared: &Shared, caller: &Caller, name: &TopicName, fields: &Field
     let write = move |view: &RecordView<'_>, out: &mut dyn std::io::Write| {
         serde_json::to_writer(out, &Row::of(&layout, view)).map_err(std::io::Error::from)
     };
-    let page = search(shared, &caller.client, &topic, None, (&uri, &query), (Box::new(write), ROWS_PER_PAGE)).await?;
+    let page = search(shared, caller, &topic, None, (&uri, &query), (Box::new(write), ROWS_PER_PAGE)).await?;
     // Pages without matches are skipped, so the count covers the earlier pages, too.
     let not_json = page.matches.not_json.saturating_add(fields.get("not_json").parse().unwrap_or(0));
     let so_far = not_json.to_string();

@@ -4,22 +4,22 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use maud::{Markup, html};
-use quorate::{Client, TopicInfo, partition_of_key};
+use quorate::{TopicInfo, partition_of_key};
 
 use super::{
     paths,
     value::{self, Form},
 };
 use crate::{
-    Shared,
+    caller::Caller,
     console::{display::when, text::text},
     records::last_record,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(super) async fn current(shared: &Shared, client: &Client, topic: &TopicInfo, key: &Bytes) -> Markup {
-    let last = tokio::time::timeout(TIMEOUT, last_record(shared, client, topic, key)).await;
+pub(super) async fn current(caller: &Caller, topic: &TopicInfo, key: &Bytes) -> Markup {
+    let last = tokio::time::timeout(caller.host.extended(TIMEOUT), last_record(caller, topic, key)).await;
     let partition = partition_of_key(key, topic.config.partitions);
     html! {
         section #current {

@@ -80,7 +80,7 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
     let is_first_page = begin == Begin::Search;
     let (plan, mut open) = tokio::join!(
         Plan::new(&caller.client, topic, &search, in_all, by, begin),
-        open_transactions(&caller.client, topic, &topic.partitions, TRANSACTIONS_TIMEOUT)
+        open_transactions(&caller.client, topic, &topic.partitions, caller.host.extended(TRANSACTIONS_TIMEOUT))
     );
     let plan = plan?;
     open.retain(|open| {
@@ -88,7 +88,7 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
     });
     let older = if plan.walk == Walk::Forward { plan.older(topic) } else { None };
     let Plan { walk, wanted, lanes, before } = plan;
-    let budget = &shared.read_bytes;
+    let budget = &caller.read_bytes;
     let options = caller.client.topic_options(topic).await?;
     let (is_compacted, client, throttle) = (options.is_compacted(), &caller.client, &shared.searches);
     let indexed_key = match &search {
@@ -97,7 +97,7 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
     };
     let current = match &search {
         Search::Key(key) if is_first_page && !in_all && (indexed_key.is_some() || is_compacted) => {
-            super::key::current(shared, client, topic, &key.clone().into()).await
+            super::key::current(caller, topic, &key.clone().into()).await
         }
         _ => html! {},
     };

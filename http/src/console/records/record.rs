@@ -2,7 +2,7 @@
 
 use axum::{
     body::to_bytes,
-    extract::{Path, State},
+    extract::Path,
     http::{HeaderMap, StatusCode},
     response::Response,
 };
@@ -15,7 +15,6 @@ use super::{
     value::{self, FORMS, Form, WHOLE_BYTES_MAX},
 };
 use crate::{
-    Shared,
     budget::{ReadersClaim, exhausted},
     caller::Caller,
     console::{
@@ -43,7 +42,6 @@ struct Found {
 }
 
 pub(super) async fn show(
-    State(shared): State<Shared>,
     caller: Caller,
     Path((topic, partition, offset)): Path<(String, PartitionIndex, u64)>,
     headers: HeaderMap,
@@ -51,13 +49,13 @@ pub(super) async fn show(
 ) -> Response {
     let page = async {
         let topic = caller.client.topic(&named(&topic)?).await?;
-        let (record, claim) = match find(&shared, &caller, &topic, partition, offset).await? {
+        let (record, claim) = match find(&caller, &topic, partition, offset).await? {
             Lookup::Record(record, claim) => (record, claim),
             // The links to adjacent records lead across a gap.
             Lookup::Removed { next_offset } => {
                 let nearest = match fields.get("seek") {
                     "next" => next_offset,
-                    "previous" => previous(&shared, &caller, &topic, partition, offset).await?,
+                    "previous" => previous(&caller, &topic, partition, offset).await?,
                     _ => return Err(removed(partition, offset, next_offset)),
                 };
                 return Ok(layout::go_to(&paths::record(&topic.name, partition, nearest)));
@@ -94,14 +92,8 @@ async fn within_budget(page: Response, mut claim: ReadersClaim) -> Result<Respon
     Ok(Response::from_parts(head, claim.hold(body).into()))
 }
 
-async fn find(
-    shared: &Shared,
-    caller: &Caller,
-    topic: &TopicInfo,
-    partition: PartitionIndex,
-    offset: u64,
-) -> Result<Lookup, Problem> {
-    lookup(&shared.read_bytes, &caller.client, topic, partition, offset, Isolation::Committed).await.map_err(|error| {
+async fn find(caller: &Caller, topic: &TopicInfo, partition: PartitionIndex, offset: u64) -> Result<Lookup, Problem> {
+    lookup(&caller.read_bytes, &caller.client, topic, partition, offset, Isolation::Committed).await.map_err(|error| {
         match error {
             FetchError::Unreadable(found) => {
                 let next = found.offsets.end;
@@ -119,15 +111,9 @@ async fn find(
 }
 
 /// Returns the offset of the last record before `offset`.
-async fn previous(
-    shared: &Shared,
-    caller: &Caller,
-    topic: &TopicInfo,
-    partition: PartitionIndex,
-    offset: u64,
-) -> Result<u64, Problem> {
+async fn previous(caller: &Caller, topic: &TopicInfo, partition: PartitionIndex, offset: u64) -> Result<u64, Problem> {
     let start = caller.client.offset(&topic.name, partition, OffsetQuery::First).await?;
-    let found = last_before(&shared.read_bytes, &caller.client, topic, partition, start..offset).await?;
+    let found = last_before(&caller.read_bytes, &caller.client, topic, partition, start..offset).await?;
     found.ok_or_else(|| {
         unknown_record(format!(
             "partition {partition} has no earlier record: compaction has removed them, or they were aborted"

@@ -31,7 +31,7 @@ pub(super) async fn section(
 ) -> Result<Markup, Problem> {
     let options = caller.client.topic_options(topic).await?;
     let Some(compaction) = options.compaction() else { return Ok(html! {}) };
-    let states = timeout(ANSWER_TIME, caller.client.compaction(&topic.name)).await;
+    let states = timeout(caller.host.extended(ANSWER_TIME), caller.client.compaction(&topic.name)).await;
     Ok(html! {
         section {
             div.title {

@@ -52,7 +52,13 @@ async fn partitions(shared: &Shared, caller: &Caller, topic: &str, fields: &Fiel
     let part = Part::of(fields, topic.partitions.len());
     let compaction = compaction::section(caller, &topic, part, may_manage).await?;
     let storage = super::storage::section(&caller.client, &topic, part.rows(&topic.partitions)).await?;
-    let mut open = open_transactions(&caller.client, &topic, part.rows(&topic.partitions), TRANSACTIONS_TIMEOUT).await;
+    let mut open = open_transactions(
+        &caller.client,
+        &topic,
+        part.rows(&topic.partitions),
+        caller.host.extended(TRANSACTIONS_TIMEOUT),
+    )
+    .await;
     open.sort_by_key(|view| view.started_at_ms);
     let content = html! {
         div #partitions data-live {

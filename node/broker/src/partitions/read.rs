@@ -384,21 +384,11 @@ pub async fn claim_for_fetch(budget: &ClientBudget, bytes_max: usize, until: Ins
 /// Attaches the claim to the last part, so that it is released when that part is written to the client's socket or
 /// dropped.
 pub fn attach_claim(mut parts: Vec<Bytes>, mut claim: Claim) -> Vec<Bytes> {
-    struct Held {
-        part: Bytes,
-        _claim: Claim,
-    }
-    impl AsRef<[u8]> for Held {
-        fn as_ref(&self) -> &[u8] {
-            &self.part
-        }
-    }
     // Release the unused part of the claim. The data that was read takes at most twice its size in memory
     // (`ColdRead::run`).
-    let surplus = claim.units().saturating_sub(size(&parts));
-    drop(claim.split(surplus));
+    claim.shrink(size(&parts));
     if let Some(last) = parts.pop() {
-        parts.push(Bytes::from_owner(Held { part: last, _claim: claim }));
+        parts.push(quorate_node_cluster::budget::attach(last, claim));
     }
     parts
 }

@@ -7,7 +7,7 @@
 //! * `anonymous`: tracks unauthenticated clients.
 //!
 //! Quotas are defined in `metadata/src/state/users/quotas.rs`. Fair sharing of the node's memory is in
-//! `node/cluster/src/budget/shares.rs`.
+//! `cluster-config/budget/src/shares.rs`.
 
 mod account;
 mod anonymous;

@@ -67,6 +67,10 @@ impl Shares {
         self.total
     }
 
+    pub(super) fn alone_max(&self) -> usize {
+        self.alone_max
+    }
+
     pub(super) fn free(&self) -> usize {
         self.free
     }

@@ -7,6 +7,7 @@ pub use origin::Origin;
 
 use std::{collections::HashMap, mem, sync::Arc};
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::{
     sync::oneshot,
@@ -81,6 +82,16 @@ impl Budget {
 }
 
 impl ClientBudget {
+    /// Returns the size of the whole budget.
+    pub fn total(&self) -> usize {
+        self.budget.state.lock().shares.total()
+    }
+
+    /// Returns the most that the claims of one origin may add up to. A single claim may be larger.
+    pub fn alone_max(&self) -> usize {
+        self.budget.state.lock().shares.alone_max()
+    }
+
     /// Claims units without waiting. Returns `None` if they are not available.
     pub fn try_claim(&self, units: usize) -> Option<Claim> {
         if units == 0 {
@@ -142,6 +153,16 @@ impl Claim {
         self.units
     }
 
+    /// Returns the budget from which they were claimed.
+    pub fn budget(&self) -> &ClientBudget {
+        &self.of
+    }
+
+    /// Releases all but `units`.
+    pub fn shrink(&mut self, units: usize) {
+        drop(self.split(self.units.saturating_sub(units)));
+    }
+
     /// Splits off `units` into a new claim. Returns `None` if this claim is too small.
     pub fn split(&mut self, units: usize) -> Option<Self> {
         self.units = self.units.checked_sub(units)?;
@@ -173,9 +194,23 @@ impl Drop for Claim {
     }
 }
 
+/// Attaches a claim to bytes, so that it is released when they are written to the client's socket or dropped.
+pub fn attach(bytes: Bytes, claim: impl Send + 'static) -> Bytes {
+    struct Held<C> {
+        bytes: Bytes,
+        _claim: C,
+    }
+    impl<C> AsRef<[u8]> for Held<C> {
+        fn as_ref(&self) -> &[u8] {
+            &self.bytes
+        }
+    }
+    Bytes::from_owner(Held { bytes, _claim: claim })
+}
+
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
-pub(crate) mod tests {
+mod tests {
     use std::{net::SocketAddr, time::Duration};
 
     use futures::FutureExt;
@@ -183,7 +218,7 @@ pub(crate) mod tests {
     use super::*;
 
     /// Returns the origin of a client at the address with this number.
-    pub(crate) fn client(number: u8) -> Origin {
+    fn client(number: u8) -> Origin {
         SocketAddr::from(([10, 0, 0, number], 1)).into()
     }
 

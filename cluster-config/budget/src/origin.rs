@@ -10,7 +10,7 @@ use std::{
 pub enum Origin {
     /// An IPv4 address or an IPv6 /64 network, because a single machine may use every address in that network.
     Address(IpAddr),
-    /// An authenticated user, by account number, regardless of source address.
+    /// An authenticated user, by a number that is unique within one budget, regardless of source address.
     User(u64),
 }
 
