@@ -91,7 +91,8 @@ pub(crate) async fn search(
     let filter = RecordFilter::new(query.text("grep")?, &conditions).map_err(Problem::malformed)?;
 
     let only = key.map(|key| partition_of_key(key, topic.config.partitions)).or(partition);
-    let (budget, partitions) = (&caller.read_bytes, position::partitions(topic, only)?);
+    let budget = &caller.read_bytes;
+    let partitions = position::partitions(topic, only)?;
     let given = match &from {
         Position::First => Vec::new(),
         Position::After(cursor) => cursor.partitions().collect(),

@@ -230,7 +230,8 @@ impl Subscriber {
         let Self { budget, topic, key, read_bytes, .. } = self;
         // Each read fetches its batch whole. In steps of 256 KiB, a batch of 8 MiB gave only 68,000 records/s.
         let size = Size { text_bytes: READ.text_bytes.max(*read_bytes / 6), ..READ };
-        let (isolation, bytes) = (key.isolation, READ_BYTES);
+        let isolation = key.isolation;
+        let bytes = READ_BYTES;
         let fetch =
             Fetch { budget, client: &client, topic, partition, from: next, isolation, key: None, bytes, timeout: None };
         let reading = read(fetch, size, read_bytes);
@@ -261,7 +262,9 @@ impl Subscriber {
         let (Some(key), Some(partition), client) = (&self.record_key, self.only, &self.client()?) else {
             return Ok(None);
         };
-        let (budget, topic, from) = (&self.budget, &self.topic, self.cursor.get(partition).unwrap_or_default());
+        let budget = &self.budget;
+        let topic = &self.topic;
+        let from = self.cursor.get(partition).unwrap_or_default();
         let isolation = Isolation::Committed;
         let fetch = Fetch {
             budget,

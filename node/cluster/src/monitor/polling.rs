@@ -22,7 +22,8 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// The timeout for a node's response.
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 async fn ask_report(member: &Member, node: NodeId, client: &PeerCalls) {
-    let (requested, context) = (Instant::now(), within(member.delays.extended(CALL_TIMEOUT)));
+    let requested = Instant::now();
+    let context = within(member.delays.extended(CALL_TIMEOUT));
     let mut vitals = None;
     let (report, listeners, machine) = match client.version {
         ..REPORTS_SINCE => (None, Listeners::new(), None),
