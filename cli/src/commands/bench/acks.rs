@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
+use parking_lot::Mutex;
 use quorate::Delivery;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -60,19 +61,19 @@ impl Outbox {
 impl Acks {
     /// Measures until the outbox is dropped and every record in it is acknowledged.
     pub(super) async fn measure(self) -> Result<Measured, Failure> {
-        let from = self.from;
-        let partitions = try_join_all(self.partitions.into_iter().map(|sent| measure(sent, from))).await?;
-        Measured::sum(partitions)
+        // Shared by all partitions, because a histogram takes 200 KB.
+        let measured = Mutex::new(Measured::nothing()?);
+        try_join_all(self.partitions.into_iter().map(|sent| measure(sent, self.from, &measured))).await?;
+        Ok(measured.into_inner())
     }
 }
 
-async fn measure(mut sent: mpsc::Receiver<Sent>, from: Instant) -> Result<Measured, Failure> {
-    let mut measured = Measured::nothing()?;
+async fn measure(mut sent: mpsc::Receiver<Sent>, from: Instant, measured: &Mutex<Measured>) -> Result<(), Failure> {
     while let Some((delivery, due)) = sent.recv().await {
         delivery.await?;
-        measured.note(due, Instant::now(), from);
+        measured.lock().note(due, Instant::now(), from);
     }
-    Ok(measured)
+    Ok(())
 }
 
 impl Measured {
