@@ -196,7 +196,7 @@ impl RaftReplica {
     /// Makes this replica reject proposals while it leads without reaching a majority, or accept them again.
     pub fn mute(&self, muted: bool) {
         if self.muted().swap(muted, AcqRel) != muted {
-            tracing::info!(replica = %self.id(), muted, "this leader has lost or regained contact with a majority");
+            tracing::debug!(replica = %self.id(), muted, "this leader has lost or regained contact with a majority");
         }
     }
 

@@ -42,7 +42,7 @@ impl RaftReplica {
     ///
     /// The leader accepts no proposals during the transfer; proposers receive a retryable error.
     pub async fn hand_over(&self) -> bool {
-        match self.successor(None, CATCH_UP_MAX).await {
+        match self.successor(None).await {
             Some(to) => self.hand_over_to(to).await,
             None => !self.leads(),
         }
@@ -50,7 +50,7 @@ impl RaftReplica {
 
     /// As [`RaftReplica::hand_over`], but only to this voter, if it keeps up.
     pub async fn hand_over_if_it_keeps_up(&self, to: ReplicaId) -> bool {
-        match self.successor(Some(to), CATCH_UP_MAX).await {
+        match self.successor(Some(to)).await {
             Some(to) => self.hand_over_to(to).await,
             None => !self.leads(),
         }
@@ -102,11 +102,11 @@ impl RaftReplica {
     }
 
     /// Selects the best successor, or the voter `only`. Waits for a voter that has the whole log as of this call. After
-    /// `timeout`, a voter with all committed entries is sufficient.
-    async fn successor(&self, only: Option<ReplicaId>, timeout: Duration) -> Option<ReplicaId> {
+    /// [`CATCH_UP_MAX`], a voter with all committed entries is sufficient.
+    async fn successor(&self, only: Option<ReplicaId>) -> Option<ReplicaId> {
         let end = self.store().log().next_index();
         let began = tokio::time::Instant::now();
-        let until = began + timeout;
+        let until = began + self.transport().extended(CATCH_UP_MAX);
         loop {
             if !self.leads() {
                 return None;

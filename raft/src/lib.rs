@@ -25,6 +25,7 @@ mod log_store;
 mod memberships;
 mod metadata;
 mod network;
+mod observer;
 mod open;
 mod partition;
 mod quarantine;

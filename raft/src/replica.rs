@@ -12,10 +12,8 @@ use std::{
 use bytes::Bytes;
 use openraft::{
     LinearizerOption, Raft, ReadPolicy, ServerState,
-    alias::WatchReceiverOf,
     async_runtime::watch::WatchReceiver,
     errors::{ClientWriteError, Fatal, InitializeError, LinearizableReadError, RaftError},
-    metrics::RaftServerMetrics,
 };
 use parking_lot::Mutex;
 use quorate_cluster_config::{GroupId, GroupKind, NodeId, ReplicaId};
@@ -23,7 +21,7 @@ use quorate_log_engine::{FailureKind, OpenError};
 use tokio::{sync::oneshot, task::JoinSet};
 
 use crate::{
-    changes::{Change, Notes},
+    changes::Notes,
     checkpoint::{Checkpoint, GroupState},
     codec::{self, Call},
     disk_space::DiskSpace,
@@ -31,6 +29,7 @@ use crate::{
     heartbeats,
     log_store::LogStore,
     network::NetworkFactory,
+    observer::observe,
     open::ReplicaOpenError,
     state_machine::StateMachine,
     status::{RaftStatus, Role},
@@ -160,7 +159,7 @@ impl RaftReplica {
         let read_timeout = environment.read_timeout();
         let muted = AtomicBool::new(false);
         let notes = environment.changes.of(replica);
-        tokio::spawn(note_changes(raft.server_metrics(), notes.clone()));
+        tokio::spawn(observe(&raft, record, notes.clone()));
         let abdicated = Arc::<AtomicU64>::default();
         let start_heartbeats =
             || heartbeats::start(raft.clone(), environment.raft.heartbeat_interval, abdicated.clone());
@@ -266,7 +265,7 @@ impl RaftReplica {
             (None, Err(fatal)) => Some(fatal.to_string()),
             (None, Ok(())) => None,
         };
-        // These are the metrics that `note_changes` watches. openraft updates its other metrics slightly later.
+        // These are the metrics that `observe` watches. openraft updates its other metrics slightly later.
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let term = metrics.vote.leader_id.term;
@@ -462,21 +461,6 @@ impl RaftReplica {
         }
         stopped
     }
-}
-
-/// Records each change of a replica's vote, role, leader or members, until it stops.
-async fn note_changes(mut server: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>, notes: Notes) {
-    // These metrics also have the time of the leader's last request. It would wake this task and one of openraft's for each append.
-    let mut last = None;
-    server.wake_only_if(move |now| {
-        let members = [&now.membership_config, &now.committed_membership_config].map(|members| *members.log_id());
-        let role = (now.vote, now.state, now.current_leader, members);
-        last.replace(role) != Some(role)
-    });
-    while server.changed().await.is_ok() {
-        notes.note(Change::Role);
-    }
-    notes.note(Change::Role);
 }
 
 fn stopped(fatal: Fatal<TypeConfig>) -> ProposeError {

@@ -19,6 +19,7 @@ use super::{
     key_index::{IndexHold, Turns},
     read::{Archived, RunTables},
     retention::{FirstTimes, RebuiltCheckpoint, SegmentSpans},
+    retries::PendingRetry,
     transactions::{Enlisted, Enlistments},
 };
 use crate::{
@@ -129,6 +130,8 @@ pub enum AppendTicket {
     Known(Result<Appended, AppendError>),
     /// The batch is proposed; the result is still to come.
     Pending(ProposalResult),
+    /// An earlier attempt has appended the batch, which is not committed yet.
+    Retry(PendingRetry),
 }
 
 impl AppendTicket {
@@ -139,6 +142,7 @@ impl AppendTicket {
     pub async fn finish(self) -> Result<Appended, AppendError> {
         let result = match self {
             Self::Known(known) => return known,
+            Self::Retry(retry) => return retry.0.await,
             Self::Pending(result) => result,
         };
         let proposed =
@@ -256,8 +260,8 @@ impl PartitionReplica {
         &self.raft
     }
 
-    /// Appends a batch whose checksum and limits have been checked. Consecutive appends keep their order. A retry of a committed batch
-    /// is answered from memory, without a new log entry.
+    /// Appends a batch whose checksum and limits have been checked. Consecutive appends keep their order. A retry of a batch that is in
+    /// the log adds no entry.
     ///
     /// `claim` is the caller's share of a memory budget, or `()`. It is dropped once the batch has been applied or rejected and, if it
     /// is in this replica's log, synced, even if the caller has stopped waiting.
@@ -298,9 +302,8 @@ impl PartitionReplica {
         };
         let kind = kind.frame_kind();
         let is_keyed = kind == FrameKind::KeyedBatch;
-        let known = if is_keyed { self.known_by_key(header) } else { self.known(header) };
-        if let Some(known) = known {
-            return AppendTicket::Known(Ok(known));
+        if let Some(ticket) = self.ticket_of_retry(header, is_keyed) {
+            return ticket;
         }
         if !is_keyed {
             self.make_room(header, matches!(kind, FrameKind::KafkaBatch | FrameKind::KafkaTransactionalBatch)).await;

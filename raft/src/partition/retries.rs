@@ -1,13 +1,13 @@
 //! The leader's fast path for batches that need no log entry: duplicates, and batches that are certain to be rejected.
 
-use std::time::Duration;
+use std::{fmt, time::Duration};
 
 use quorate_log_engine::FrameKind;
 use quorate_partition_state::{Append, Outcome, ProducerEntry};
 use quorate_record::BatchHeader;
 
-use super::{AppendKind, Appended, PartitionReplica};
-use crate::replica::ProposeError;
+use super::{AppendError, AppendKind, AppendTicket, Appended, PartitionMachine, PartitionReplica};
+use crate::{BoxFuture, log_store::LogStore, replica::ProposeError};
 
 /// The interval between checks whether a producer's proposed batches have reached the log.
 const QUEUE_INTERVAL: Duration = Duration::from_millis(2);
@@ -80,26 +80,80 @@ impl PartitionReplica {
 
     /// The response to a retry of a committed batch with an idempotency key.
     pub(super) fn known_by_key(&self, header: &BatchHeader) -> Option<Appended> {
-        let high_watermark = self.high_watermark();
-        let known = self.machine.tracker().state().keys().get(header.producer_id).copied()?;
-        let is_committed = known.base_offset < high_watermark;
-        // The key may have outlived the records, and the log does not remember their term any more.
-        let answer = || Appended { base_offset: known.base_offset, leader_epoch: self.term(), duplicate: true };
-        (is_committed && known.is_same(header)).then(answer)
+        let original = Original::by_key(&self.machine, header, || self.term())?;
+        original.is_committed.then_some(original.appended)
     }
 
-    /// The response to a retry of a committed batch of a producer.
-    pub(super) fn known(&self, header: &BatchHeader) -> Option<Appended> {
-        let end_index = self.machine.inspect(|committed| committed.end_index);
-        let tracker = self.machine.tracker();
+    /// Returns the ticket of a retry whose original is in the log. A second entry would only add to the load that has
+    /// probably caused the retry.
+    pub(super) fn ticket_of_retry(&self, header: &BatchHeader, is_keyed: bool) -> Option<AppendTicket> {
+        let original = Original::find(&self.machine, self.raft.store(), header, is_keyed, || self.term())?;
+        if original.is_committed {
+            return Some(AppendTicket::Known(Ok(original.appended)));
+        }
+        let Appended { base_offset, leader_epoch, .. } = original.appended;
+        let machine = self.machine.clone();
+        let store = self.raft.store().clone();
+        let header = *header;
+        let deposed = self.deposed();
+        Some(AppendTicket::Retry(PendingRetry(Box::pin(async move {
+            let mut committed = machine.committed();
+            tokio::select! {
+                biased;
+                _ = committed.wait_for(|committed| committed.high_watermark > base_offset) => {}
+                () = deposed => {}
+            }
+            // Another leader may have replaced the entry, so only the committed state counts.
+            let original = Original::find(&machine, &store, &header, is_keyed, || leader_epoch);
+            let unknown = || ProposeError::Unknown("the leader changed before the batch was committed".to_owned());
+            Ok(original.filter(|original| original.is_committed).ok_or_else(unknown)?.appended)
+        }))))
+    }
+}
+
+/// A retry that waits for its original to be committed.
+pub struct PendingRetry(pub(super) BoxFuture<'static, Result<Appended, AppendError>>);
+
+impl fmt::Debug for PendingRetry {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("PendingRetry")
+    }
+}
+
+/// The entry that an earlier attempt of a batch has appended.
+struct Original {
+    appended: Appended,
+    is_committed: bool,
+}
+
+impl Original {
+    fn find(
+        machine: &PartitionMachine,
+        store: &LogStore,
+        header: &BatchHeader,
+        is_keyed: bool,
+        term: impl FnOnce() -> u64,
+    ) -> Option<Self> {
+        if is_keyed { Self::by_key(machine, header, term) } else { Self::by_sequence(machine, store, header) }
+    }
+
+    fn by_key(machine: &PartitionMachine, header: &BatchHeader, term: impl FnOnce() -> u64) -> Option<Self> {
+        let high_watermark = machine.inspect(|committed| committed.high_watermark);
+        let known = machine.tracker().state().keys().get(header.producer_id).copied();
+        let base_offset = known.filter(|known| known.is_same(header))?.base_offset;
+        // The key may have outlived the records, and the log does not remember their term any more.
+        let appended = Appended { base_offset, leader_epoch: term(), duplicate: true };
+        Some(Self { appended, is_committed: base_offset < high_watermark })
+    }
+
+    fn by_sequence(machine: &PartitionMachine, store: &LogStore, header: &BatchHeader) -> Option<Self> {
+        let end_index = machine.inspect(|committed| committed.end_index);
+        let tracker = machine.tracker();
         let producer = tracker.state().producer(header.producer_id)?;
         let same_epoch = producer.epoch == header.producer_epoch;
         let written = producer.find(header.base_sequence, header.last_sequence()).filter(|_| same_epoch)?;
-        let leader_epoch = self.raft.store().log().term_of(written.index)?;
-        (written.index < end_index).then_some(Appended {
-            base_offset: written.base_offset,
-            leader_epoch,
-            duplicate: true,
-        })
+        let leader_epoch = store.log().term_of(written.index)?;
+        let appended = Appended { base_offset: written.base_offset, leader_epoch, duplicate: true };
+        Some(Self { appended, is_committed: written.index < end_index })
     }
 }

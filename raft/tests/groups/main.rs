@@ -14,6 +14,7 @@ mod metadata_log;
 mod new_producers;
 mod quarantine;
 mod retention;
+mod retries;
 mod scripts;
 mod support;
 mod transactions;
