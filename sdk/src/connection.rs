@@ -39,6 +39,11 @@ const REQUESTS_PENDING_MAX: usize = 64;
 /// The client waits this much longer than the node, because the node's error is more informative than a timeout.
 pub(crate) const ANSWER_GRACE: Duration = Duration::from_millis(100);
 
+/// The longest round trip that counts as distance.
+const ROUND_TRIP_MAX: Duration = Duration::from_millis(500);
+/// The round trips that are added to that: one to the node, and one for the majority that it waits for.
+const GRACE_ROUND_TRIPS: u32 = 2;
+
 /// The first version of the client protocol in which nodes keep parked fetches.
 const PARKS_SINCE: u16 = 8;
 
@@ -157,6 +162,12 @@ struct Health {
     closed: AtomicBool,
     /// Milliseconds from `opened` to the last response.
     last_answer_ms: AtomicU64,
+    /// The shortest time that the handshake or a request has taken, in milliseconds.
+    round_trip_ms: AtomicU64,
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 impl Connection {
@@ -169,8 +180,12 @@ impl Connection {
         config.max_in_flight_requests = REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX;
         config.pending_request_buffer = REQUESTS_PENDING_MAX;
         let new = QuorateApiClient::new(config, MessageTransport::new(stream, CLIENT_FRAME_BYTES_MAX));
-        let health =
-            Arc::new(Health { opened: now, closed: AtomicBool::new(false), last_answer_ms: AtomicU64::new(0) });
+        let health = Arc::new(Health {
+            opened: now,
+            closed: AtomicBool::new(false),
+            last_answer_ms: AtomicU64::new(0),
+            round_trip_ms: AtomicU64::new(millis(now.elapsed().min(ROUND_TRIP_MAX))),
+        });
         let closing = Arc::clone(&health);
         let peer = address.clone();
         let dispatch = new.dispatch;
@@ -203,6 +218,11 @@ impl Connection {
 
     pub(crate) fn opened(&self) -> Instant {
         self.health.opened
+    }
+
+    /// Returns the time after a request's deadline within which the node's response may still arrive.
+    pub(crate) fn grace(&self) -> Duration {
+        ANSWER_GRACE + Duration::from_millis(self.health.round_trip_ms.load(Ordering::Relaxed)) * GRACE_ROUND_TRIPS
     }
 
     pub(crate) fn has_confirmed(&self, topic: TopicId) -> bool {
@@ -254,12 +274,13 @@ impl Connection {
         let started = Instant::now();
         let wait_max = deadline.saturating_duration_since(started);
         let mut context = Context::current();
-        context.deadline = last + ANSWER_GRACE;
+        let grace = self.grace();
+        context.deadline = last + grace;
         let mut asked = pin!(request(self.api.clone(), context));
         let (mut since, mut until) = (started, deadline);
         let answer = loop {
             // tarpc counts the deadline from the moment it writes the request; waiting to be written must count too.
-            let answer = timeout_at((until + 2 * ANSWER_GRACE).into(), &mut asked).await;
+            let answer = timeout_at((until + grace + ANSWER_GRACE).into(), &mut asked).await;
             if answer.is_ok() || until >= last || self.is_silent_since(since) {
                 break answer;
             }
@@ -267,8 +288,9 @@ impl Connection {
         };
         match answer {
             Ok(Ok(answer)) => {
-                let elapsed = self.health.opened.elapsed().as_millis();
-                self.health.last_answer_ms.fetch_max(u64::try_from(elapsed).unwrap_or(u64::MAX), Ordering::AcqRel);
+                let now = Instant::now();
+                self.health.last_answer_ms.fetch_max(millis(now - self.health.opened), Ordering::AcqRel);
+                self.health.round_trip_ms.fetch_min(millis(now - started), Ordering::Relaxed);
                 answer.map_err(CallFailure::Refused)
             }
             Ok(Err(RpcError::DeadlineExceeded)) | Err(_) => {

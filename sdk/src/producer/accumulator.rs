@@ -73,7 +73,7 @@ struct State {
     /// Full or flushed, in order.
     ready: VecDeque<OpenBatch>,
     open: Option<OpenBatch>,
-    /// The completions of all batches that are neither acknowledged nor failed, oldest first.
+    /// The completions of all batches from the oldest one that is neither acknowledged nor failed.
     unfinished: VecDeque<Arc<BatchCompletion>>,
     closed: bool,
 }
@@ -218,7 +218,7 @@ impl Accumulator {
         let open = state.open.take();
         state.ready.extend(open);
         self.changed.notify_one();
-        state.unfinished.iter().cloned().collect()
+        state.unfinished.iter().filter(|completion| !completion.is_complete()).cloned().collect()
     }
 
     /// Takes no more records; all batches become due.
@@ -233,8 +233,10 @@ impl Accumulator {
         state.closed && state.ready.is_empty() && state.open.is_none()
     }
 
+    /// Batches end in about the order in which they were opened, and thousands may wait, so this checks only the oldest.
     pub(super) fn forget_finished(&self) {
-        self.lock().unfinished.retain(|completion| !completion.is_complete());
+        let mut state = self.lock();
+        while state.unfinished.pop_front_if(|completion| completion.is_complete()).is_some() {}
     }
 
     pub(super) fn unfinished(&self) -> Vec<Arc<BatchCompletion>> {

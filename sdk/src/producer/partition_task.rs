@@ -410,7 +410,11 @@ impl PartitionTask {
         };
         let place = (self.shared.topic, self.partition);
         let router = self.shared.client.router();
-        if let Ok(Refreshed::Gone(refusal)) = router.look_for_leader(place, self.tried_epoch, deadline, pause).await
+        // An overloaded node is still the leader, and a lookup would add to its load.
+        if self.last_failure.as_ref().is_some_and(|(_, failure)| failure.code() == Some(ErrorCode::Overloaded)) {
+            let Ok(()) = pause.await;
+        } else if let Ok(Refreshed::Gone(refusal)) =
+            router.look_for_leader(place, self.tried_epoch, deadline, pause).await
             && let Some((number, _)) = self.window.first()
         {
             self.refuse_from(number, refusal);

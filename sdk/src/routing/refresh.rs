@@ -1,9 +1,12 @@
 //! Metadata refresh: queries several nodes for the leader of a partition.
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use futures::{StreamExt, stream::FuturesUnordered};
-use quorate_cluster_config::{PartitionIndex, TopicId};
+use quorate_cluster_config::{Address, PartitionIndex, TopicId};
 use quorate_protocol::{ApiError, ErrorCode, TopicSelector, TopicsRequest, TopicsResponse};
 use tokio::time::timeout_at;
 
@@ -15,7 +18,7 @@ use crate::{connection::CallFailure, topology::KNOWN_TOPICS_MAX};
 const NODES_ASKED: usize = 3;
 /// The timeout for all responses together.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
-/// The time to wait for more responses after the first.
+/// The time to wait for more responses after the first. Later ones are merged in the background.
 const MORE_ANSWERS_WAIT: Duration = Duration::from_millis(200);
 
 /// The result of a refresh.
@@ -29,7 +32,7 @@ pub(crate) enum Refreshed {
 
 impl Router {
     /// Merges what several nodes know of a topic. Calls at the same time share one refresh.
-    pub(crate) async fn refresh(&self, topic: TopicId, deadline: Instant) -> Refreshed {
+    pub(crate) async fn refresh(self: &Arc<Self>, topic: TopicId, deadline: Instant) -> Refreshed {
         let asked_at = Instant::now();
         let mut refreshed = self.refreshed.lock().await;
         if refreshed.get(&topic).is_some_and(|last| *last > asked_at) {
@@ -53,7 +56,7 @@ impl Router {
     /// # Errors
     /// The error of `pause`.
     pub(crate) async fn look_for_leader<E>(
-        &self,
+        self: &Arc<Self>,
         (topic, partition): (TopicId, PartitionIndex),
         later_than: u64,
         deadline: Instant,
@@ -78,7 +81,7 @@ impl Router {
         }
     }
 
-    async fn ask_several(&self, topic: TopicId, deadline: Instant) -> Refreshed {
+    async fn ask_several(self: &Arc<Self>, topic: TopicId, deadline: Instant) -> Refreshed {
         let mut addresses = self.addresses();
         if addresses.len() > NODES_ASKED {
             let first = rand::random_range(0..addresses.len());
@@ -87,7 +90,7 @@ impl Router {
         }
         let asked = addresses.len();
         let mut answers: FuturesUnordered<_> =
-            addresses.iter().map(|address| self.ask_one(address, topic, deadline)).collect();
+            addresses.into_iter().map(|address| self.clone().ask_one(address, topic, deadline)).collect();
         let mut until = deadline;
         let (mut known, mut unknown) = (0, 0);
         while let Ok(Some(answer)) = timeout_at(until.into(), answers.next()).await {
@@ -117,18 +120,27 @@ impl Router {
             );
             return Refreshed::Gone(ApiError::new(ErrorCode::TopicDeleted, message));
         }
+        if !answers.is_empty() {
+            // The first node may be cut off from the cluster, and all others far away.
+            let router = self.clone();
+            tokio::spawn(async move {
+                while let Some(answer) = answers.next().await {
+                    answer.iter().for_each(|response| router.topology_mut().merge_topics(response));
+                }
+            });
+        }
         Refreshed::Continue
     }
 
     async fn ask_one(
-        &self,
-        address: &quorate_cluster_config::Address,
+        self: Arc<Self>,
+        address: Address,
         topic: TopicId,
         deadline: Instant,
     ) -> Result<TopicsResponse, CallFailure> {
         let min_metadata_index = self.topology().metadata_index();
         let request = TopicsRequest { selector: TopicSelector::Id(topic), min_metadata_index };
-        let connection = self.connection(address, deadline).await?;
+        let connection = self.connection(&address, deadline).await?;
         connection.call(deadline, |api, context| async move { api.topics(context, request).await }).await
     }
 }

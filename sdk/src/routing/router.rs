@@ -2,7 +2,10 @@
 
 use std::{
     collections::HashMap,
-    sync::atomic::{AtomicBool, AtomicUsize, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -192,7 +195,7 @@ impl Router {
 
     /// Sends a read-only call to the leader of a partition, and to the next leader if it changes meanwhile.
     pub(crate) async fn call_leader<T, F, Fut>(
-        &self,
+        self: &Arc<Self>,
         topic: TopicId,
         partition: PartitionIndex,
         call: Call,
@@ -207,7 +210,7 @@ impl Router {
 
     /// Sends a change to the leader of a partition. The request may be sent several times, so it must be idempotent.
     pub(crate) async fn change_at_leader<T, F, Fut>(
-        &self,
+        self: &Arc<Self>,
         topic: TopicId,
         partition: PartitionIndex,
         call: Call,
@@ -222,7 +225,7 @@ impl Router {
 
     /// Sends a read-only call to a replica of a partition. `choice` picks the replica, and learns of its failures.
     pub(crate) async fn call_replica<T, F, Fut>(
-        &self,
+        self: &Arc<Self>,
         topic: TopicId,
         partition: PartitionIndex,
         call: Call,
@@ -238,7 +241,7 @@ impl Router {
 
     /// Asks the leader, or the replica that `choice` picks, until one responds.
     async fn call_partition<T, F, Fut>(
-        &self,
+        self: &Arc<Self>,
         topic: TopicId,
         partition: PartitionIndex,
         call: Call,

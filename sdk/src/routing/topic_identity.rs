@@ -33,7 +33,7 @@ impl Router {
         let confirmation = connection.confirmation(topic);
         let confirmed = confirmation.get_or_try_init(|| compare(&connection, topic, &known, timeout, deadline));
         // Only for the wait for another caller. The request must time out first, because that closes a silent connection.
-        match timeout_at((deadline + 3 * ANSWER_GRACE).into(), confirmed).await {
+        match timeout_at((deadline + connection.grace() + 2 * ANSWER_GRACE).into(), confirmed).await {
             Ok(Ok(())) => Ok(connection),
             // The node rejects the request, too, and gives the exact reason, such as a missing permission.
             Ok(Err(CallFailure::Refused(refusal))) if must_verify(&refusal) => Ok(connection),
