@@ -25,7 +25,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("tracing-attributes", &[]),
     ("quorate-planted-bugs", &[]),
     ("quorate-layout", &[]),
-    ("quorate-budget", &[]),
+    ("quorate-budget", &["quorate-cluster-config"]),
     ("quorate-cluster-config", &[]),
     ("quorate-record", &[]),
     ("quorate-log-engine", &["quorate-record", "quorate-cluster-config"]),

@@ -9,6 +9,7 @@ mod error;
 mod http;
 mod journal;
 mod listener;
+mod logging;
 mod metrics;
 mod native;
 mod node;
@@ -23,6 +24,7 @@ mod shutdown_deadline;
 mod store_format;
 
 pub use error::NodeError;
+pub use logging::{LOG_FILTER_DEFAULT, NodeLog};
 pub use node::Node;
 pub use quorate_log_engine::Vfs;
 pub use quorate_metadata::Levels;

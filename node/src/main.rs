@@ -5,17 +5,15 @@ mod args;
 mod man;
 mod ready;
 
-use std::{io, process::ExitCode, time::Duration};
+use std::{process::ExitCode, time::Duration};
 
 use clap::Parser;
-use quorate_cluster_config::{LogLines, NodeId, visible};
+use quorate_cluster_config::{NodeId, visible};
 use quorate_node::{
-    Build, Expulsion, FormError, MetadataRescue, Node, NodeError, Seams, end_process_after, raise_open_files_limit,
-    recover_metadata, runtime_builder, tell_service_manager,
+    Build, Expulsion, FormError, MetadataRescue, Node, NodeError, NodeLog, Seams, end_process_after,
+    raise_open_files_limit, recover_metadata, runtime_builder, tell_service_manager,
 };
 use tokio::signal::unix::{SignalKind, signal};
-use tracing::Subscriber;
-use tracing_subscriber::{EnvFilter, util::SubscriberInitExt};
 
 use self::args::{Args, Command};
 
@@ -23,13 +21,6 @@ use self::args::{Args, Command};
 /// a node grows and shrinks its heaps about once every two batches.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
-/// The default log filter.
-///
-/// openraft logs a warning for every heartbeat to a node that is down; `quorate cluster health` already shows such
-/// nodes. tarpc opens an `info` span for each request, which is never printed but costs about 3% of a busy node's CPU
-/// time. Its only error is a bare `DeadlineExceeded` for each request that times out, which the caller handles.
-const FILTER_DEFAULT: &str = "info,openraft=error,tarpc=off";
 
 /// The exit code of a node that was removed as dead, was removed before it started, or is running in another process.
 /// Service managers should not restart it.
@@ -53,11 +44,6 @@ fn main() -> ExitCode {
             if is_rejected { ExitCode::from(EXIT_REJECTED) } else { ExitCode::FAILURE }
         }
     }
-}
-
-/// Creates the log subscriber. It escapes text from other nodes and clients, so that they cannot forge log lines.
-fn log<W: io::Write + 'static>(filter: EnvFilter, to: fn() -> W) -> impl Subscriber + Send + Sync {
-    tracing_subscriber::fmt().with_env_filter(filter).with_writer(move || LogLines(to())).with_ansi(false).finish()
 }
 
 /// Describes the metadata on a stopped node, and whether it was recovered.
@@ -115,8 +101,7 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
         println!("{}", describe(&rescue));
         return Ok(ExitCode::SUCCESS);
     }
-    let filter = EnvFilter::try_from_env("QUORATE_LOG_FILTER").unwrap_or_else(|_| EnvFilter::new(FILTER_DEFAULT));
-    log(filter, io::stderr).init();
+    let log = NodeLog::install(loaded.config.peer_advertised());
     if let Some(notice) = quorate_cluster_config::UNOPTIMIZED_NOTICE {
         tracing::info!("{notice}");
     }
@@ -141,6 +126,7 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
         };
         let identity = node.identity().cloned();
         if let Some(identity) = &identity {
+            log.rename(identity.node);
             tracing::info!(node = %identity.node, cluster = %identity.cluster, "ready");
         }
         let expelled = tokio::select! {
@@ -186,37 +172,4 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
         tracing::warn!(%error, "cannot mark the data directory as a copy; make sure that this process is not restarted");
     }
     ended
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Mutex;
-
-    use super::*;
-
-    static WRITTEN: Mutex<Vec<u8>> = Mutex::new(Vec::new());
-
-    struct Written;
-
-    impl io::Write for Written {
-        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            WRITTEN.lock().map_err(|_| io::Error::other("a test has failed"))?.write(bytes)
-        }
-
-        fn flush(&mut self) -> io::Result<()> {
-            Ok(())
-        }
-    }
-
-    #[test]
-    fn untrusted_text_cannot_forge_log_lines() {
-        let forged = "gone\n2026-12-22T00:00:00Z  INFO quorate_node: stopping \u{9b}2J\u{202e}\x1b[2J";
-        tracing::subscriber::with_default(log(EnvFilter::new("info"), || Written), || {
-            tracing::info!(error = %forged, text = forged, "{forged}");
-        });
-        let written = WRITTEN.lock().map(|written| String::from_utf8_lossy(&written).into_owned()).unwrap_or_default();
-        let line = written.strip_suffix('\n').unwrap_or_default();
-        assert!(line.contains(r"error=gone\n2026") && !line.contains(char::is_control), "{written:?}");
-        assert!(!line.contains('\u{202e}'), "{written:?}");
-    }
 }

@@ -15,7 +15,7 @@ use std::{
 };
 
 use quorate_log_engine::SYNC_TIME_BOUNDS_US;
-use quorate_node_broker::{Broker, counters::COUNTERS};
+use quorate_node_broker::{Broker, counters::COUNTERS, load::Resource};
 use quorate_node_cluster::{HealingCounters, Member, monitor::exposure::open_address_of};
 use quorate_protocol::{NodeInfo, NodeState};
 use quorate_raft::{Role, WallClock};
@@ -33,6 +33,7 @@ pub(crate) fn render(broker: &Broker) -> String {
         collect_health(&mut samples, member);
         collect_storage(&mut samples, member);
         collect_clients(&mut samples, broker, member);
+        collect_load(&mut samples, broker);
         archive::collect(&mut samples, broker, member);
         let mut series = topics::TopicSeries::take(broker, member);
         let mut unused = series.unused();
@@ -114,6 +115,16 @@ fn collect_storage(samples: &mut Samples, member: &Member) {
     samples.add(&catalog::SCRUB_DAMAGES, &[], engine.scrub_damages);
     let (syncs, bounds) = (engine.writers.sync_times, SYNC_TIME_BOUNDS_US.iter().map(|us| *us as f64 / 1e6));
     samples.add(&catalog::FSYNC_DURATION, &[], Value::durations(syncs.sum_us, bounds, &syncs.counts));
+}
+
+fn collect_load(samples: &mut Samples, broker: &Broker) {
+    let load = broker.load.stats();
+    samples.add(&catalog::QUEUED_REQUESTS, &[], load.delayed);
+    samples.add(&catalog::QUEUE_WAIT_SECONDS, &[], load.waited.as_secs_f64());
+    samples.add(&catalog::APPEND_WINDOW, &[], load.append_window as f64);
+    for resource in Resource::ALL {
+        samples.add(&catalog::OVERLOADED, &[resource.name()], f64::from(load.overloaded_by == Some(resource)));
+    }
 }
 
 fn collect_clients(samples: &mut Samples, broker: &Broker, member: &Arc<Member>) {

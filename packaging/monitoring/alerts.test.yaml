@@ -34,6 +34,7 @@ tests:
       - { series: 'quorate_condition{job="quorate", instance="n1", kind="rebuilt", unhealthy="false"}', values: "_x60 1x120" }
       - { series: 'quorate_condition{job="quorate", instance="n1", kind="certificate", unhealthy="false"}', values: "_x60 1x120" }
       - { series: 'quorate_fitness{job="quorate", instance="n1", fitness="stalled"}', values: "_x60 1x120" }
+      - { series: 'quorate_overloaded{job="quorate", instance="n1", resource="cpu"}', values: "0x60 1x120" }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 59m
@@ -57,6 +58,7 @@ tests:
           - { labels: '{alertname="QuorateArchiveBehind"}', value: 1 }
           - { labels: '{alertname="QuorateArchiveFails"}', value: 1 }
           - { labels: '{alertname="QuorateNodeUnfit"}', value: 1 }
+          - { labels: '{alertname="QuorateNodeOverloaded"}', value: 1 }
           - { labels: '{alertname="QuorateNodeCondition"}', value: 1 }
           - { labels: '{alertname="QuorateHealingHeld"}', value: 1 }
           - { labels: '{alertname="QuorateHealingActs"}', value: 1 }

@@ -129,6 +129,14 @@ groups:
           summary: "{{ $labels.instance }} is {{ $labels.fitness }}, so other nodes lead in its place"
           action: "`quorate cluster health` names the cause. The node recovers automatically once that is fixed."
 
+      - alert: QuorateNodeOverloaded
+        expr: max without (resource) (quorate_overloaded) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded, so its busiest clients have to wait"
+          action: "`quorate cluster health` names the resource and the busiest client. Set a quota for it, use larger batches, or add nodes."
+
       - alert: QuorateHealingHeld
         expr: max by (job) (quorate_condition{kind="healing_held"}) > 0
         for: 5m

@@ -13,11 +13,10 @@ use quorate_chaos_tests::{
     node_faults::{FAULTS, FaultyClock, FaultyVfs, Watched},
     power_loss::{HOLD_SYNC, PowerLossVfs},
 };
-use quorate_cluster_config::{Loaded, LogLines, NodeConfig, Sources};
+use quorate_cluster_config::{Loaded, NodeConfig, Sources};
 use quorate_node::OpenArchive;
-use quorate_node::{Build, Expulsion, Node, Seams, end_process_after, runtime_builder};
+use quorate_node::{Build, Expulsion, Node, NodeLog, Seams, end_process_after, runtime_builder};
 use tokio::signal::unix::{SignalKind, signal};
-use tracing_subscriber::EnvFilter;
 
 use super::{CANNOT, fail};
 
@@ -75,10 +74,7 @@ fn serve(args: Arguments) -> Result<(), Box<dyn std::error::Error>> {
     let flags = flags.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect();
     let sources = Sources { flags, ..Sources::default() };
     let (Loaded { config, .. }, extended) = NodeConfig::load_extended(&sources.with_process_environment())?;
-    let filter = EnvFilter::try_from_env("QUORATE_LOG_FILTER")
-        .unwrap_or_else(|_| EnvFilter::new("info,openraft=error,tarpc=off"));
-    let log = || LogLines(io::stderr());
-    tracing_subscriber::fmt().with_env_filter(filter).with_writer(log).with_ansi(false).init();
+    drop(NodeLog::install(config.peer_advertised()));
     let faults = Watched::start(config.data_dir.join(FAULTS));
     let hold = config.data_dir.join(HOLD_SYNC);
     let disk = Arc::new(PowerLossVfs::torn(hold, Arc::clone(&faults), u64::from(std::process::id())));

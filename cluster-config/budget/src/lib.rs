@@ -1,9 +1,11 @@
-//! Budgets of bytes or slots that clients share fairly. Dropping a claim releases its units.
+//! Resources that clients share fairly: a [`Budget`] of bytes or slots, and a [`FairQueue`] for work.
 
 mod origin;
+mod queue;
 mod shares;
 
 pub use origin::Origin;
+pub use queue::{FairQueue, Flow, Sample, Ticket};
 
 use std::{collections::HashMap, mem, sync::Arc};
 
@@ -14,7 +16,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use self::shares::{DEMAND_TTL, Shares, Ticket};
+use self::shares::{DEMAND_TTL, Shares, WaiterId};
 
 /// A pool of units that is shared fairly among users and client addresses.
 #[derive(Debug)]
@@ -25,7 +27,7 @@ pub struct Budget {
 #[derive(Debug)]
 struct State {
     shares: Shares,
-    waiting: HashMap<Ticket, oneshot::Sender<Claim>>,
+    waiting: HashMap<WaiterId, oneshot::Sender<Claim>>,
 }
 
 /// A budget, as accessed by the clients of one origin.
@@ -69,9 +71,9 @@ impl Budget {
         let mut granted = Vec::new();
         let mut state = self.state.lock();
         change(&mut state);
-        while let Some((ticket, origin, units)) = state.shares.next(Instant::now) {
+        while let Some((waiter, origin, units)) = state.shares.next(Instant::now) {
             let claim = Claim { of: self.of(origin), units };
-            granted.push((state.waiting.remove(&ticket), claim));
+            granted.push((state.waiting.remove(&waiter), claim));
         }
         drop(state);
         // The lock must be released first: the claim of a waiter that has just given up is dropped here.
@@ -90,6 +92,12 @@ impl ClientBudget {
     /// Returns the most that the claims of one origin may add up to. A single claim may be larger.
     pub fn alone_max(&self) -> usize {
         self.budget.state.lock().shares.alone_max()
+    }
+
+    /// Returns true if more than half of the whole budget is claimed.
+    pub fn is_scarce(&self) -> bool {
+        let state = self.budget.state.lock();
+        state.shares.free() < state.shares.total() / 2
     }
 
     /// Claims units without waiting. Returns `None` if they are not available.
@@ -112,13 +120,13 @@ impl ClientBudget {
     /// Waits until the units can be claimed. A request larger than the whole budget claims the whole budget.
     pub async fn claim(&self, units: usize) -> Claim {
         /// A guard that leaves the queue if the future is dropped.
-        struct QueueEntry<'a>(&'a ClientBudget, Ticket);
+        struct QueueEntry<'a>(&'a ClientBudget, WaiterId);
         impl Drop for QueueEntry<'_> {
             fn drop(&mut self) {
-                let (client, ticket) = (self.0, self.1);
+                let Self(client, waiter) = *self;
                 client.budget.change(|state| {
-                    if state.waiting.remove(&ticket).is_some() {
-                        state.shares.leave(client.origin, ticket);
+                    if state.waiting.remove(&waiter).is_some() {
+                        state.shares.leave(client.origin, waiter);
                     }
                 });
             }
@@ -127,13 +135,13 @@ impl ClientBudget {
             return claim;
         }
         let (sender, granted) = oneshot::channel();
-        let mut ticket = None;
+        let mut waiter = None;
         self.budget.change(|state| {
             let waiting = state.shares.wait(self.origin, units.min(state.shares.total()), Instant::now());
             state.waiting.insert(waiting, sender);
-            ticket = Some(waiting);
+            waiter = Some(waiting);
         });
-        let _entry = ticket.map(|ticket| QueueEntry(self, ticket));
+        let _entry = waiter.map(|waiter| QueueEntry(self, waiter));
         let mut granted = granted;
         loop {
             match timeout(DEMAND_TTL, &mut granted).await {

@@ -6,7 +6,7 @@ use std::{
 };
 
 /// A user or, for unauthenticated clients, the source address.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Origin {
     /// An IPv4 address or an IPv6 /64 network, because a single machine may use every address in that network.
     Address(IpAddr),

@@ -18,7 +18,7 @@ const SHARES_MAX: usize = 8;
 
 /// The identifier of a waiting claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Ticket(u64);
+pub(super) struct WaiterId(u64);
 
 /// Divides a number of units among clients, by user or by source address.
 ///
@@ -40,13 +40,13 @@ pub(super) struct Shares {
     /// The time at which the unmet demand of each origin expires. It does not expire while claims are waiting.
     demand: HashMap<Origin, Instant>,
     forget_at: Option<Instant>,
-    last_ticket: u64,
+    last_waiter: u64,
 }
 
 #[derive(Debug, Default)]
 struct Account {
     held: usize,
-    waiting: VecDeque<(Ticket, usize)>,
+    waiting: VecDeque<(WaiterId, usize)>,
 }
 
 impl Shares {
@@ -59,7 +59,7 @@ impl Shares {
             turns: VecDeque::new(),
             demand: HashMap::new(),
             forget_at: None,
-            last_ticket: 0,
+            last_waiter: 0,
         }
     }
 
@@ -89,23 +89,23 @@ impl Shares {
         is_free
     }
 
-    /// Enqueues a claim. [`next`](Self::next) returns its ticket when it is granted.
-    pub(super) fn wait(&mut self, origin: Origin, units: usize, now: Instant) -> Ticket {
+    /// Enqueues a claim. [`next`](Self::next) returns its waiter when it is granted.
+    pub(super) fn wait(&mut self, origin: Origin, units: usize, now: Instant) -> WaiterId {
         self.record_demand(origin, now);
-        self.last_ticket += 1;
-        let ticket = Ticket(self.last_ticket);
+        self.last_waiter += 1;
+        let waiter = WaiterId(self.last_waiter);
         let account = self.accounts.entry(origin).or_default();
         if account.waiting.is_empty() {
             self.turns.push_back(origin);
         }
-        account.waiting.push_back((ticket, units));
-        ticket
+        account.waiting.push_back((waiter, units));
+        waiter
     }
 
     /// Removes a waiting claim from the queue.
-    pub(super) fn leave(&mut self, origin: Origin, ticket: Ticket) {
+    pub(super) fn leave(&mut self, origin: Origin, waiter: WaiterId) {
         let Some(account) = self.accounts.get_mut(&origin) else { return };
-        account.waiting.retain(|(waiting, _)| *waiting != ticket);
+        account.waiting.retain(|(waiting, _)| *waiting != waiter);
         if account.waiting.is_empty() {
             self.turns.retain(|waiting| *waiting != origin);
             if account.held == 0 {
@@ -149,14 +149,14 @@ impl Shares {
     }
 
     /// Grants the next waiting claim, if enough units are free. Call this after each change until it returns `None`.
-    pub(super) fn next(&mut self, now: impl FnOnce() -> Instant) -> Option<(Ticket, Origin, usize)> {
+    pub(super) fn next(&mut self, now: impl FnOnce() -> Instant) -> Option<(WaiterId, Origin, usize)> {
         if self.turns.is_empty() {
             return None;
         }
         self.forget(now());
         for _ in 0..self.turns.len() {
             let origin = *self.turns.front()?;
-            let (ticket, units) = *self.accounts.get(&origin)?.waiting.front()?;
+            let (waiter, units) = *self.accounts.get(&origin)?.waiting.front()?;
             if self.may_have(origin, units) {
                 // No claim may overtake this one, or small claims could starve a large one.
                 if units > self.free {
@@ -169,7 +169,7 @@ impl Shares {
                     self.turns.push_back(origin);
                 }
                 self.grant(origin, units);
-                return Some((ticket, origin, units));
+                return Some((waiter, origin, units));
             }
             // This origin already has its share.
             self.turns.rotate_left(1);
@@ -268,7 +268,7 @@ mod tests {
         assert_eq!(shares.next(|| now), Some((greedy[0], origin(1), 100)));
         assert_eq!(shares.next(|| now), Some((modest, origin(2), 100)));
         assert_eq!(shares.next(|| now), None);
-        greedy[1..].iter().for_each(|ticket| shares.leave(origin(1), *ticket));
+        greedy[1..].iter().for_each(|waiter| shares.leave(origin(1), *waiter));
         shares.release(origin(9), 100);
         assert_eq!((shares.next(|| now), shares.turns.len(), shares.free()), (None, 0, 100));
     }
@@ -318,8 +318,8 @@ mod tests {
         let (mut shares, mut now) = (Shares::new(TOTAL, ALONE_MAX), Instant::now());
         for number in 0..200 {
             now += FORGET_INTERVAL;
-            let ticket = shares.wait(origin(number), TOTAL, now);
-            assert_eq!(shares.next(|| now), Some((ticket, origin(number), TOTAL)));
+            let waiter = shares.wait(origin(number), TOTAL, now);
+            assert_eq!(shares.next(|| now), Some((waiter, origin(number), TOTAL)));
             assert!(!shares.take(origin(number), 1, || now));
             shares.release(origin(number), TOTAL);
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorate_node_cluster::{Cluster, Member, budget::Budget};
-use tokio::task::JoinSet;
+use tokio::{runtime::Handle, task::JoinSet};
 
 use crate::{
     archive::ArchiveService,
@@ -11,6 +11,7 @@ use crate::{
     auth::Logins,
     coordinators::Coordinators,
     limits::{ConnectionTable, RequestMemory},
+    load::{Load, control_load},
     quotas::Usage,
     transaction_service::TransactionService,
 };
@@ -33,6 +34,8 @@ pub struct Broker {
     pub forwarded_connections: Arc<ConnectionTable>,
     /// Resource usage by user, for quotas.
     pub usage: Arc<Usage>,
+    /// The queues in which requests wait for their turn.
+    pub load: Arc<Load>,
     /// The authenticator.
     pub logins: Logins,
     /// The audit events of this node's clients.
@@ -62,10 +65,12 @@ impl Broker {
         let (limits, audit) = (&cluster.config().limits, Arc::<Audit>::default());
         let coordinators = Arc::<Coordinators>::default();
         let transactions = TransactionService::new(coordinators.clone());
+        let worker_threads = Handle::try_current().map_or(1, |runtime| runtime.metrics().num_workers());
         Arc::new(Self {
             connections: ConnectionTable::new(limits.client_connections as usize),
             forwarded_connections: ConnectionTable::new(limits.http_connections as usize),
             usage: Arc::default(),
+            load: Arc::new(Load::new(worker_threads)),
             logins: Logins::new(audit.clone()),
             audit,
             archive: ArchiveService::new(coordinators.clone(), transactions.clone()),
@@ -83,7 +88,9 @@ impl Broker {
 
     /// Starts the background tasks of this layer. Two write to the audit topic: one for the events of this node's
     /// clients, and one, on the metadata leader only, for metadata changes. Two see to it that no transaction hangs.
+    /// One adjusts the admission of appends to the load.
     pub fn start(&self, tasks: &mut JoinSet<()>, member: &Arc<Member>) {
+        tasks.spawn(control_load(member.clone(), self.load.clone(), self.usage.clone()));
         tasks.spawn(audit::write_events(member.clone(), self.audit.clone()));
         tasks.spawn(audit::write_metadata_changes(member.clone()));
         self.archive.start(tasks, member);

@@ -5,6 +5,7 @@
 //!
 //! * `auth/`, `access/` and `audit/`: authentication, authorization and the audit log.
 //! * `limits/` and `quotas/`: connection and memory limits, and per-user quotas.
+//! * `load/`: the fair queues in which requests wait while the node is overloaded.
 //! * `partitions/`: appends, reads, offset lookups and trims. `key_reads.rs` has the reads of one key.
 //! * `admin/`: administration of topics, nodes, users and certificates.
 //! * `coordinators/`: the consumer group coordinators on this node.
@@ -26,6 +27,7 @@ pub mod counters;
 pub mod errors;
 pub mod key_reads;
 pub mod limits;
+pub mod load;
 mod locate;
 pub mod partitions;
 pub mod quotas;

@@ -8,7 +8,7 @@ use std::{
     },
 };
 
-use quorate_cluster_config::{NodeConfig, ReplicaId};
+use quorate_cluster_config::{GroupKind, NodeConfig, ReplicaId, limits::BATCH_BYTES_MAX};
 use quorate_log_engine::JournalOptions;
 use quorate_metadata::Levels;
 use quorate_raft::{Environment, KvStore, MetadataReplica, RaftReplica};
@@ -22,8 +22,8 @@ use crate::{
     budget::Budget,
     certificates::Certificates,
     health::{
-        clocks::SharedClock, conditions::TaskConditions, failure_detector::FailureDetector, peer_details::PeerDetails,
-        peer_status::PeerStatusTable,
+        clocks::SharedClock, conditions::TaskConditions, failure_detector::FailureDetector, liveness::Liveness,
+        peer_details::PeerDetails, peer_status::PeerStatusTable,
     },
     identity::Identity,
     peers::{
@@ -57,8 +57,8 @@ pub struct Cluster {
     pub(crate) accepted: Notify,
     member: OnceLock<Arc<Member>>,
     /// Byte budgets for entries that are received but not yet on stable storage: one for new entries, and one for the
-    /// old entries that lagging replicas catch up on.
-    replication_bytes: [Arc<Semaphore>; 2],
+    /// old entries that lagging replicas catch up on. Those of the metadata have a third.
+    replication_bytes: [Arc<Semaphore>; 3],
     pub(crate) certificates: Arc<Certificates>,
     key_lookups: KeyLookupLimiter,
     pub(crate) secrets: BootstrapSecrets,
@@ -83,7 +83,7 @@ impl Cluster {
             cell.get_or_init(|| identity);
         }
         let half = config.limits.replication_bytes_in_flight / 2;
-        let replication_bytes = [permits(half), permits(half)];
+        let replication_bytes = [half, half, BATCH_BYTES_MAX as u64].map(permits);
         Arc::new(Self {
             replication_bytes,
             certificates: Arc::new(certificates),
@@ -139,9 +139,10 @@ impl Cluster {
     }
 
     /// Returns the byte budget of a lane. Heartbeats and RPCs have none.
-    pub(crate) fn replication_bytes(&self, lane: Purpose) -> Option<Arc<Semaphore>> {
-        let [new, old] = &self.replication_bytes;
+    pub(crate) fn replication_bytes(&self, lane: Purpose, group: GroupKind) -> Option<Arc<Semaphore>> {
+        let [new, old, metadata] = &self.replication_bytes;
         match lane {
+            Purpose::Append | Purpose::Bulk if group == GroupKind::Metadata => Some(metadata.clone()),
             Purpose::Append => Some(new.clone()),
             Purpose::Bulk => Some(old.clone()),
             Purpose::Heartbeat | Purpose::Rpc | Purpose::Client => None,
@@ -210,6 +211,7 @@ impl Cluster {
             peer_details: PeerDetails::new(),
             clock,
             detector: FailureDetector::new(delays),
+            liveness: Liveness::default(),
             healing: self.healing.clone(),
             task_conditions: TaskConditions::default(),
             client_slots,

@@ -25,7 +25,7 @@ use crate::{
     certificates::Certificates,
     health::{
         checked_keys::CheckedKeys, clocks::SharedClock, conditions::TaskConditions, failure_detector::FailureDetector,
-        peer_details::PeerDetails, peer_status::PeerStatusTable,
+        liveness::Liveness, peer_details::PeerDetails, peer_status::PeerStatusTable,
     },
     identity::Identity,
     peers::{Delays, Dialer, Directory, Keyring, NodeStatus, NodeTransport, RpcPool, VersionedStatus},
@@ -83,6 +83,8 @@ pub struct Member {
     pub clock: Arc<SharedClock>,
     /// The failure detector for the other nodes.
     pub detector: FailureDetector,
+    /// The thread for pings.
+    pub(crate) liveness: Liveness,
     /// The fitness of all nodes.
     pub healing: Arc<Healing>,
     /// The free space on the disk that holds the logs.
@@ -205,12 +207,6 @@ impl Member {
             }
             tokio::time::sleep(MISSED_POLL_INTERVAL).await;
         }
-    }
-
-    /// Records the time that a node took to respond on an open connection.
-    pub(crate) fn record_round_trip(&self, node: NodeId, time: Duration) {
-        self.delays.record_round_trip(node, time, Instant::now());
-        self.healing.record_round_trip(node, time);
     }
 
     /// Stops this node if the other nodes credibly report that it was removed.

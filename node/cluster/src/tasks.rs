@@ -9,7 +9,7 @@
 //! | `search_peers` | every node | nothing; it announces this node to nodes that may have moved |
 //! | `migrate_connections` | every node | switches its peer connections to TLS during the migration |
 //! | `require_authentication` | **metadata leader** | once, if formed with a secret: level, required authentication |
-//! | `ping_peers`, `compare_clocks` | every node | only local health state |
+//! | `watch_liveness`, `compare_clocks` | every node | only local health state |
 //! | `poll_peers` | every node | local health state; stops the node if it was removed or displaced |
 //! | `assess_fitness` | every node | its fitness; gives up its clients and leaderships while its storage does not work |
 //! | `keep_membership`, `report_set_aside` | every node | the file from which it can rejoin; a condition |
@@ -63,7 +63,7 @@ pub fn start_all(tasks: &mut JoinSet<()>, cluster: &Arc<Cluster>, member: &Arc<M
     tasks.spawn(tls_migration::migrate_connections(member.clone()));
     tasks.spawn(registration::keep_directory(member.clone()));
     tasks.spawn(peer_search::search_peers(member.clone()));
-    tasks.spawn(pings::ping_peers(member.clone()));
+    tasks.spawn(pings::watch_liveness(member.clone()));
     tasks.spawn(polling::poll_peers(member.clone()));
     tasks.spawn(clock_check::compare_clocks(member.clone()));
     tasks.spawn(assess_fitness(cluster.clone(), member.clone()));

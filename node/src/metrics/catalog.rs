@@ -103,6 +103,14 @@ catalog! {
             "Record batches that this node has acknowledged";
         APPEND_DURATION: Histogram "append_duration" []
             "Time from the arrival of a batch until a majority has it on stable storage";
+        QUEUED_REQUESTS: Counter "queued_requests" []
+            "Batches and other requests that had to wait for their turn";
+        QUEUE_WAIT_SECONDS: Counter "queue_wait_seconds" []
+            "The total time for which they waited";
+        APPEND_WINDOW: Gauge "append_window" []
+            "The limit on appends in progress, in units of cost: 4 for a batch, and 1 for each 4 KiB";
+        OVERLOADED: Gauge "overloaded" [resource]
+            "1 while clients send more than this resource can handle: cpu, disk or peers. `quorate cluster health` names the busiest client";
         FETCHED_BYTES: Counter "fetched_bytes" []
             "Bytes of record batches sent to clients";
         REFUSALS: Counter "refusals" [code]

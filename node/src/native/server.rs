@@ -18,17 +18,17 @@ use quorate_node_broker::{
 };
 use quorate_node_cluster::net::Stream;
 use quorate_protocol::{
-    ApiError, ClientProtocol, ConditionalProduce, ProduceRequest, ProduceResponse, QuorateApi, QuorateApiRequest,
-    QuorateApiResponse, has_key, with_private_key,
+    ApiError, ClientProtocol, ConditionalProduce, ErrorCode, ProduceRequest, ProduceResponse, QuorateApi,
+    QuorateApiRequest, QuorateApiResponse, has_key, with_private_key,
 };
-use tarpc::server::{BaseChannel, Channel, serve as serve_with};
+use tarpc::server::{BaseChannel, Channel, Serve, serve as serve_with};
 use tokio::time::{Instant, timeout};
 
 use super::{
     log,
     parked_fetches::Parked,
     permissions,
-    transport::{ObservedTransport, count_error},
+    transport::{ObservedTransport, ReadPause, ReadPauses, count_error},
 };
 
 /// The time for which a client whose login was revoked still receives responses to its earlier requests.
@@ -67,8 +67,10 @@ impl Server {
         self.connection = Arc::downgrade(&alive);
         let transport = quorate_protocol::MessageTransport::new(stream, limits::CLIENT_FRAME_BYTES_MAX);
         let transport = transport.for_clients(Arc::new(self.session.memory()));
+        let pauses = ReadPauses::default();
         let transport = ObservedTransport {
             transport,
+            pauses: pauses.clone(),
             gate: Gate::new(self.session.account.clone()),
             alive: Some(alive),
             on_response: count_error,
@@ -96,7 +98,12 @@ impl Server {
                 let respond =
                     if id.is_some() { QuorateApiResponse::ProduceInTransaction } else { QuorateApiResponse::Produce };
                 let queued = match self.check(append.clone(), id.cloned()) {
-                    Ok(checked) => appends.take(checked.partition, checked.append()).await,
+                    Ok(checked) => {
+                        // Otherwise the connection's other requests are read, so that they can overtake its appends.
+                        let must_pause = checked.is_waiting() && self.session.append_budget().is_scarce();
+                        let pause = must_pause.then(|| pauses.begin());
+                        appends.take(checked.partition, append_in_turn(checked, pause, self.connection.clone())).await
+                    }
                     Err(error) => QueuedAppend::Taken(Err(error)),
                 };
                 tokio::spawn(request.execute(serve_with(move |_, _| async move {
@@ -108,7 +115,11 @@ impl Server {
                     Ok(respond(result))
                 })));
             } else {
-                let serving = request.execute(self.clone().serve());
+                let server = self.clone();
+                let serving = request.execute(serve_with(move |context, request| async move {
+                    let session = server.session.clone();
+                    session.in_turn(pin!(server.serve().serve(context, request))).await
+                }));
                 tokio::spawn(async move {
                     serving.await;
                     drop(busy);
@@ -172,6 +183,21 @@ impl Server {
         let writer = id.map(|id| Writer { id, adds: true });
         append::check(self.session.member()?, &self.session, append, append::Author::Sdk(self.version), writer, None)
     }
+}
+
+/// Appends a batch, and ends the `pause` of its connection as soon as it has had its turn.
+async fn append_in_turn(
+    mut checked: append::Checked,
+    pause: Option<ReadPause>,
+    connection: Connection,
+) -> Result<append::Admitted, append::AppendRejection> {
+    let has_waited = checked.is_waiting();
+    checked.wait_for_turn().await;
+    drop(pause);
+    if has_waited && connection.strong_count() == 0 {
+        return Err(ApiError::new(ErrorCode::Overloaded, "the connection was closed while the batch waited").into());
+    }
+    checked.append().await
 }
 
 /// Returns the append in a request, with its transactional id.

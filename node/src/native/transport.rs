@@ -1,11 +1,18 @@
-//! A transport wrapper that pauses reads while the client is throttled, and signals when the client disconnects.
+//! A transport wrapper that pauses reads while the client has to wait, and signals when the client disconnects.
 
 use std::{
     pin::Pin,
+    sync::{
+        Arc,
+        atomic::{
+            AtomicUsize,
+            Ordering::{AcqRel, Acquire},
+        },
+    },
     task::{Context, Poll, ready},
 };
 
-use futures::{Sink, Stream, StreamExt, sink::SinkExt};
+use futures::{Sink, Stream, StreamExt, sink::SinkExt, task::AtomicWaker};
 use quorate_node_broker::{counters::COUNTERS, quotas::Gate};
 use quorate_protocol::QuorateApiResponse;
 use tarpc::Response;
@@ -18,9 +25,47 @@ pub(super) struct ObservedTransport<T, A, L> {
     pub(super) transport: T,
     /// Delays requests while the client is throttled. Responses are not delayed.
     pub(super) gate: Gate,
+    pub(super) pauses: ReadPauses,
     pub(super) alive: Option<A>,
     /// Called for each response.
     pub(super) on_response: L,
+}
+
+/// The reasons why a connection reads no further request. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ReadPauses(Arc<PauseState>);
+
+#[derive(Debug, Default)]
+struct PauseState {
+    count: AtomicUsize,
+    reader: AtomicWaker,
+}
+
+/// A guard that keeps a connection from reading.
+#[derive(Debug)]
+pub(super) struct ReadPause(Arc<PauseState>);
+
+impl ReadPauses {
+    pub(super) fn begin(&self) -> ReadPause {
+        self.0.count.fetch_add(1, AcqRel);
+        ReadPause(self.0.clone())
+    }
+
+    fn poll_ended(&self, context: &Context<'_>) -> Poll<()> {
+        let has_ended = || self.0.count.load(Acquire) == 0;
+        if has_ended() {
+            return Poll::Ready(());
+        }
+        self.0.reader.register(context.waker());
+        if has_ended() { Poll::Ready(()) } else { Poll::Pending }
+    }
+}
+
+impl Drop for ReadPause {
+    fn drop(&mut self) {
+        self.0.count.fetch_sub(1, AcqRel);
+        self.0.reader.wake();
+    }
 }
 
 /// Counts error responses.
@@ -39,6 +84,7 @@ where
     type Item = Result<Item, Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        ready!(self.pauses.poll_ended(context));
         ready!(self.gate.poll_open(context));
         let received = ready!(self.transport.poll_next_unpin(context));
         self.gate.close();
@@ -77,17 +123,23 @@ where
 
 #[cfg(test)]
 mod tests {
-    use std::{convert::Infallible, sync::Arc};
+    use std::convert::Infallible;
+
+    use futures::FutureExt;
 
     use super::*;
 
     #[tokio::test]
-    async fn alive_is_dropped_when_the_stream_ends() {
+    async fn nothing_is_read_during_a_pause_and_alive_is_dropped_when_the_stream_ends() {
         let alive = Arc::new(());
         let held = Arc::downgrade(&alive);
         let transport = futures::stream::iter([Ok::<_, Infallible>(1)]);
-        let mut observed =
-            ObservedTransport { transport, gate: Gate::new(Arc::default()), alive: Some(alive), on_response: () };
+        let pauses = ReadPauses::default();
+        let pause = pauses.begin();
+        let gate = Gate::new(Arc::default());
+        let mut observed = ObservedTransport { transport, gate, pauses, alive: Some(alive), on_response: () };
+        assert_eq!(observed.next().now_or_never(), None);
+        drop(pause);
         assert_eq!((observed.next().await, held.strong_count()), (Some(Ok(1)), 1));
         assert_eq!((observed.next().await, held.strong_count()), (None, 0));
     }

@@ -1,7 +1,8 @@
-//! How nodes recognize each other: by their keys under mutual TLS, at new addresses, and beside copies of themselves.
+//! How nodes recognize each other: by their keys under mutual TLS, at new addresses, when busy, and beside copies of themselves.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod busy_nodes;
 mod copies;
 mod eavesdropper;
 mod key_discovery;

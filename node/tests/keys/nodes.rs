@@ -1,6 +1,10 @@
 //! In-process nodes whose network traffic is inspected.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{
+    path::Path,
+    sync::{Arc, mpsc},
+    time::Duration,
+};
 
 use quorate::{Address, Client, NodeId, NodeState, PeersState, Record, TopicConfig, TopicName};
 use quorate_cluster_config::NodeConfig;
@@ -110,6 +114,17 @@ impl Nodes {
 
     pub(crate) async fn stop(&mut self, node: u64) {
         self.one(node).stop().await;
+    }
+
+    /// Blocks all worker threads of a node until the result is dropped.
+    pub(crate) fn block_workers(&self, node: u64) -> Vec<mpsc::Sender<()>> {
+        let (_, runtime) = self.all[node as usize - 1].running.as_ref().unwrap();
+        let block = |_| {
+            let (guard, released) = mpsc::channel();
+            runtime.spawn(async move { released.recv() });
+            guard
+        };
+        (0..runtime.metrics().num_workers()).map(block).collect()
     }
 
     /// Returns the settings for the next start of a node.

@@ -64,7 +64,7 @@ impl<'a> FormatFields<'a> for Fields {
 }
 
 fn install() {
-    let default = |_| EnvFilter::new("info,openraft=error,tarpc=off");
+    let default = |_| EnvFilter::new(quorate_node::LOG_FILTER_DEFAULT);
     let filter = EnvFilter::try_from_env(FILTER).unwrap_or_else(default);
     // A test may have installed its own.
     drop(

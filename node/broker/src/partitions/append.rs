@@ -1,5 +1,6 @@
 //! The append path: validation, submission to the partition's Raft group, and the wait for a majority.
 
+mod admitted;
 mod audit;
 mod condition;
 
@@ -10,24 +11,23 @@ use quorate_log_engine::BackgroundBudget;
 use quorate_metadata::{KafkaBatches, KeyedBatches};
 use quorate_node_cluster::{
     Member,
-    budget::{Claim, ClientBudget},
+    budget::{Claim, ClientBudget, Ticket},
 };
-use quorate_protocol::{ApiError, ErrorCode, KEYS_SINCE, ProduceRequest, ProduceResponse, ProducerEpoch, is_key};
+use quorate_protocol::{ApiError, ErrorCode, KEYS_SINCE, ProduceRequest, ProducerEpoch, is_key};
 use quorate_raft::{AppendKind, AppendTicket, Appended, Enlisted, PartitionReplica, ProposeError, Turn};
 use quorate_record::{
-    BatchHeader, BatchLimits, log_append_time, validate, validate_of_kafka, validate_transactional,
-    with_log_append_time,
+    BatchHeader, BatchLimits, validate, validate_of_kafka, validate_transactional, with_log_append_time,
 };
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use self::audit::WriteAudit;
+pub use self::admitted::Admitted;
+use self::{admitted::AppendTime, audit::WriteAudit};
 pub use super::validation::AppendRejection;
 use super::validation::{Keys, Records, TopicRules};
 use crate::{
-    access,
-    counters::COUNTERS,
     errors,
     limits::MemoryTimeout,
+    load::TURN_WAIT_MAX,
     locate::find_to_change,
     session::ClientSession,
     transaction_service::{TransactionService, Writer},
@@ -66,8 +66,13 @@ pub struct Checked {
     author: Author,
     rules: TopicRules,
     bytes: Claim,
+    /// Its place in the node's fair queue.
+    place: Ticket,
+    turn_deadline: Instant,
     validation_memory: ClientBudget,
     arrived: Instant,
+    /// The time at which it left that queue.
+    began: Instant,
     background: Arc<BackgroundBudget>,
     /// If set, the only term in which the batch may be appended.
     term: Option<u64>,
@@ -77,26 +82,6 @@ pub struct Checked {
 
 /// The transaction of a batch, and the way to its coordinator.
 type Transaction = (Arc<Member>, Arc<TransactionService>, Writer);
-
-/// An append whose position in the partition's order is fixed.
-pub struct Admitted {
-    partition: PartitionId,
-    ticket: AppendTicket,
-    timeout: Duration,
-    batch_bytes: u64,
-    arrived: Instant,
-    background: Arc<BackgroundBudget>,
-    /// Present if the topic has log-append times.
-    append_time: Option<AppendTime>,
-    audit: WriteAudit,
-}
-
-/// The log-append time of a batch, and the means to look up that of an earlier attempt.
-struct AppendTime {
-    time_ms: i64,
-    replica: Arc<PartitionReplica>,
-    memory: ClientBudget,
-}
 
 /// Waits for memory for batches that must not be rejected for lack of it. Returns `None` as soon as `is_led` returns
 /// false: this node then leads none of their partitions, so no memory is needed and the client must be notified
@@ -125,12 +110,16 @@ pub async fn claim(
 /// Returns this node's replica of a partition if it is the leader and can reach a majority.
 fn find_leader(member: &Member, partition: PartitionId) -> Result<Arc<PartitionReplica>, ApiError> {
     let replica = find_to_change(member, partition)?;
+    check_leads(&replica, partition)?;
+    Ok(replica)
+}
+
+fn check_leads(replica: &PartitionReplica, partition: PartitionId) -> Result<(), ApiError> {
     let led = replica.check_leader().and_then(|()| match replica.raft().is_muted() {
         true => Err(ProposeError::NotLeader { leader: None }),
         false => Ok(()),
     });
-    led.map_err(|error| errors::of_proposal(partition, &error))?;
-    Ok(replica)
+    led.map_err(|error| errors::of_proposal(partition, &error))
 }
 
 /// Returns true if this node leads a partition and can reach a majority of its replicas.
@@ -215,8 +204,11 @@ fn check_batch(
         author,
         rules,
         bytes,
+        place: session.queue_append(partition, size),
         validation_memory: session.validation_budget(),
         arrived,
+        began: arrived,
+        turn_deadline: arrived + TURN_WAIT_MAX,
         background: member.replicas.environment().engine.background().clone(),
         term: None,
         transaction,
@@ -285,6 +277,33 @@ impl Checked {
         Self { term, ..self }
     }
 
+    /// Returns true if the batch has to wait for its turn, because the node has enough appends in progress.
+    pub fn is_waiting(&self) -> bool {
+        !self.place.is_admitted()
+    }
+
+    /// Shortens the wait for its turn, because the client gives up at this time.
+    pub fn give_up_at(&mut self, deadline: Instant) {
+        self.turn_deadline = self.turn_deadline.min(deadline);
+    }
+
+    /// Waits for the batch's turn, or for the timeout after which [`append`](Self::append) rejects it.
+    pub async fn wait_for_turn(&mut self) {
+        if self.is_waiting() {
+            drop(timeout_at(self.turn_deadline, self.place.admitted()).await);
+            self.began = Instant::now();
+        }
+    }
+
+    /// Waits for the batch's turn, and repeats the check that this wait may have outdated.
+    async fn take_turn(&mut self) -> Result<(), ApiError> {
+        self.wait_for_turn().await;
+        if self.is_waiting() {
+            return Err(overloaded(self.partition));
+        }
+        if self.began == self.arrived { Ok(()) } else { check_leads(&self.replica, self.partition) }
+    }
+
     /// Validates the records and submits the batch to Raft, which may apply backpressure. When this returns, the batch is
     /// either ordered or rejected.
     pub async fn append(mut self) -> Result<Admitted, AppendRejection> {
@@ -292,8 +311,10 @@ impl Checked {
         self.admit(&mut audit).await.inspect_err(|rejection| audit.reject(rejection))
     }
 
-    async fn admit(self, audit: &mut WriteAudit) -> Result<Admitted, AppendRejection> {
-        let (mut until, batch_bytes) = (self.arrived + ADMISSION_MAX, self.request.batch.len() as u64);
+    async fn admit(mut self, audit: &mut WriteAudit) -> Result<Admitted, AppendRejection> {
+        self.take_turn().await?;
+        let mut until = self.began + ADMISSION_MAX;
+        let batch_bytes = self.request.batch.len() as u64;
         let validated = self.validate(&mut until).await;
         let mut kind = self.kind();
         if let Some(transaction) = &self.transaction {
@@ -360,7 +381,7 @@ impl Checked {
         let (timestamps, keys) = match records.check_at_once() {
             Some(checked) => checked?,
             None => {
-                let until = self.arrived + CLAIM_MAX;
+                let until = self.began + CLAIM_MAX;
                 let checked = records.check_on_thread(&self.validation_memory, until).await;
                 *admit_until = Instant::now() + ADMISSION_MAX;
                 checked?
@@ -382,11 +403,12 @@ impl Checked {
         time_ms: i64,
         until: Instant,
     ) -> Result<AppendTicket, ApiError> {
-        let Self { partition, replica, request: ProduceRequest { mut batch, .. }, header, rules, bytes, .. } = self;
+        let Self { partition, replica, request: ProduceRequest { mut batch, .. }, header, rules, bytes, place, .. } =
+            self;
         if rules.has_append_times {
             batch = with_log_append_time(&batch, time_ms);
         }
-        let bytes = Arc::new((bytes, turn));
+        let bytes = Arc::new((bytes, turn, place));
         let holders = Arc::downgrade(&bytes);
         let append = replica.append_at(time_ms, kind, batch, &header, bytes);
         let ticket = {
@@ -413,50 +435,4 @@ impl Checked {
 fn overloaded(partition: PartitionId) -> ApiError {
     let message = format!("partition {} is overloaded; the batch was not appended, try again", partition.index);
     ApiError::new(ErrorCode::Overloaded, message)
-}
-
-impl Admitted {
-    /// Waits until a majority has the batch on stable storage.
-    pub async fn finish(mut self) -> Result<ProduceResponse, ApiError> {
-        let response = match timeout(self.timeout, self.ticket.finish()).await {
-            Ok(Ok(appended)) => {
-                let now = Instant::now();
-                COUNTERS.count_append(self.batch_bytes, now - self.arrived);
-                self.background.note_append(self.batch_bytes, now - self.arrived, now.into_std());
-                Ok(ProduceResponse {
-                    base_offset: appended.base_offset,
-                    leader_epoch: appended.leader_epoch,
-                    duplicate: appended.duplicate,
-                })
-            }
-            Ok(Err(error)) => Err(errors::of_append(self.partition, &error)),
-            Err(_) => Err(errors::timeout("the append")),
-        };
-        self.audit.outcome = access::outcome(&response);
-        response
-    }
-
-    /// As [`finish`](Self::finish). Also returns the log-append time of the records, if they have one and are retained.
-    pub async fn finish_with_time(mut self) -> Result<(ProduceResponse, Option<i64>), ApiError> {
-        let (append_time, wait) = (self.append_time.take(), self.timeout);
-        let response = self.finish().await?;
-        let time_ms = match append_time {
-            Some(time) if response.duplicate => {
-                timeout(wait, time.stored_at(response.base_offset)).await.ok().flatten()
-            }
-            time => time.map(|time| time.time_ms),
-        };
-        Ok((response, time_ms))
-    }
-}
-
-impl AppendTime {
-    /// Reads the log-append time of the committed batch at this offset.
-    async fn stored_at(&self, base_offset: u64) -> Option<i64> {
-        let _claim = self.memory.claim(limits::BATCH_BYTES_MAX).await;
-        let frames = self.replica.read(base_offset, 1).await.ok()?;
-        // Compaction may have removed the first record.
-        let stored = frames.first().filter(|frame| frame.stamp.is_some_and(|stamp| stamp.base_offset == base_offset));
-        log_append_time(&stored?.payload)
-    }
 }

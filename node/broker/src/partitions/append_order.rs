@@ -7,7 +7,10 @@ use std::{collections::HashMap, pin::Pin, sync::Arc, task::Poll};
 
 use futures::{future::BoxFuture, poll};
 use quorate_cluster_config::PartitionId;
-use tokio::{sync::Semaphore, task::unconstrained};
+use tokio::{
+    sync::Semaphore,
+    task::{JoinError, unconstrained},
+};
 
 /// A queue that starts appends in order of arrival, each after the earlier ones to the same partition. Every append
 /// must finish in bounded time, because others may be waiting for it.
@@ -16,6 +19,8 @@ pub struct AppendQueue<F> {
     newest: Pin<Box<Option<F>>>,
     /// The partitions with a waiting append. It holds the only permit, for which later appends queue.
     queues: HashMap<PartitionId, Arc<Semaphore>>,
+    /// The size of `queues` at which those without a waiting append are removed.
+    prune_at: usize,
 }
 
 /// The outcome of an append, or a future for it. Dropping the future gives its turn to the next append.
@@ -36,9 +41,26 @@ impl<T> QueuedAppend<T> {
     }
 }
 
+impl<T: Send + 'static> QueuedAppend<T> {
+    /// Lets a waiting append continue in its own task, for a caller that does not poll it soon. It can no longer be canceled.
+    #[must_use]
+    pub fn detached(self) -> Self {
+        let Self::Awaited(awaited) = self else { return self };
+        let task = tokio::spawn(awaited);
+        Self::Awaited(Box::pin(async move {
+            match task.await.map_err(JoinError::try_into_panic) {
+                Ok(taken) => taken,
+                Err(Ok(panic)) => std::panic::resume_unwind(panic),
+                // The runtime shuts down.
+                Err(Err(_)) => std::future::pending().await,
+            }
+        }))
+    }
+}
+
 impl<F> Default for AppendQueue<F> {
     fn default() -> Self {
-        Self { newest: Box::pin(None), queues: HashMap::new() }
+        Self { newest: Box::pin(None), queues: HashMap::new(), prune_at: 0 }
     }
 }
 
@@ -59,8 +81,10 @@ impl<F: Future<Output: Send> + Send + 'static> AppendQueue<F> {
             return QueuedAppend::Taken(taken);
         }
         let mut append = std::mem::replace(&mut self.newest, Box::pin(None));
-        // Remove the partitions that have no waiting append.
-        self.queues.retain(|_, queue| queue.available_permits() == 0);
+        if self.queues.len() >= self.prune_at {
+            self.queues.retain(|_, queue| queue.available_permits() == 0);
+            self.prune_at = 2 * self.queues.len();
+        }
         let queue = Arc::new(Semaphore::new(1));
         self.queues.insert(partition, queue.clone());
         let turn = queue.acquire_owned().await;
@@ -157,6 +181,17 @@ mod tests {
         assert_eq!(log.started(), [1, 4, 2, 3]);
         assert!(is_ready(&queue.take(partition(0), log.append(5, ended())).await), "no append is waiting");
         assert!(queue.queues.is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_detached_append_continues_without_being_polled() {
+        let log = Log::default();
+        let mut queue = AppendQueue::default();
+        let (end, first) = oneshot::channel();
+        let first = queue.take(partition(0), log.append(1, first)).await.detached();
+        let second = queue.take(partition(0), log.append(2, ended())).await;
+        end.send(()).unwrap();
+        assert_eq!((taken(second).await, taken(first).await), (2, 1));
     }
 
     #[tokio::test]

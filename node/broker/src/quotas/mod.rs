@@ -55,6 +55,11 @@ impl Usage {
         accounts.entry(user).or_insert_with_key(|user| Arc::new(Account::new(user.clone()))).clone()
     }
 
+    /// Returns the user of the account with this number.
+    pub(crate) fn user_of(&self, number: u64) -> Option<Name> {
+        self.accounts.lock().iter().find(|(_, account)| account.number() == number).map(|(user, _)| user.clone())
+    }
+
     /// Returns the usage of the users who have a quota, sorted by name.
     pub fn totals(&self, state: &MetadataState) -> Vec<(Name, Totals)> {
         let accounts = self.accounts.lock();

@@ -3,12 +3,19 @@
 mod admission;
 mod listener;
 
-use std::sync::{Arc, atomic::Ordering::Relaxed};
+use std::{
+    pin::Pin,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering::Relaxed},
+    },
+};
 
+use quorate_cluster_config::PartitionId;
 use quorate_metadata::Identity;
 use quorate_node_cluster::{
     Member,
-    budget::{ClientBudget, Origin},
+    budget::{ClientBudget, Flow, Origin, Ticket},
 };
 use quorate_protocol::{ApiError, ClientProtocol};
 
@@ -46,8 +53,10 @@ pub struct ClientSession {
     pub has_slot: bool,
     /// The position of the connection's opening among the node's [events](next_event).
     pub(crate) opened: u64,
-    /// The key by which the node's memory is shared among clients.
+    /// The key by which the node's resources are shared among clients.
     origin: Origin,
+    /// The size of the connection's previous request, other than an append.
+    request_size: AtomicU32,
 }
 
 impl ClientSession {
@@ -66,6 +75,7 @@ impl ClientSession {
             has_slot: true,
             opened: next_event(),
             origin,
+            request_size: AtomicU32::new(0),
         }
     }
 
@@ -91,6 +101,20 @@ impl ClientSession {
     pub fn needs_login(&self) -> bool {
         self.caller.who == Identity::Anonymous
             && self.member().is_ok_and(|member| !allows_anonymous(&member.metadata.state()))
+    }
+
+    /// Runs a request other than an append when it is this client's turn. It is pinned, so that it is not stored twice.
+    pub fn in_turn<T>(&self, request: Pin<&mut impl Future<Output = T>>) -> impl Future<Output = T> {
+        self.broker.load.run_request(self.flow(None), &self.request_size, request)
+    }
+
+    /// Queues a batch of this size for its turn.
+    pub(crate) fn queue_append(&self, partition: PartitionId, bytes: usize) -> Ticket {
+        self.broker.load.queue_append(self.flow(Some(partition)), bytes)
+    }
+
+    fn flow(&self, partition: Option<PartitionId>) -> Flow {
+        Flow { origin: self.origin, connection: self.opened, partition }
     }
 
     /// The client's share of the memory for requests and responses.

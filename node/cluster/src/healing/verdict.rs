@@ -107,9 +107,12 @@ pub(super) fn slowness(
     };
     let responds_slowly = |node, peer: &Vitals| {
         let ours = peer.round_trips.get(&us).max(own.round_trips.get(&node));
-        let best = peer.round_trips.iter().filter(|(to, _)| **to != us).map(|(_, time)| *time).min();
+        let mut others: Vec<_> = peer.round_trips.iter().filter(|(to, _)| **to != us).map(|(_, time)| *time).collect();
+        others.sort_unstable();
+        // Not the best: among many busy nodes, one is always lucky.
+        let median = others.get(others.len().saturating_sub(1) / 2);
         let limit = usual(node) + SLOW_ROUND_TRIP;
-        ours.zip(best).is_some_and(|(ours, best)| *ours > limit.max(best.saturating_mul(SLOW_FACTOR)))
+        ours.zip(median).is_some_and(|(ours, median)| *ours > limit.max(median.saturating_mul(SLOW_FACTOR)))
     };
     if holds_for_most(&responds_slowly) {
         return Some("it responds far more slowly than the other nodes");
@@ -124,4 +127,24 @@ pub(super) fn can_rely_on(own: &Vitals, peer: &Vitals) -> bool {
     let is_unknown = own.fitness == Fitness::Stalled && peer.round_trips.is_empty();
     let delay = if is_unknown { STALLED_AFTER } else { peer.disk_delay };
     peer.fitness < Fitness::Stalled && !peer.is_withdrawn && delay <= own.disk_delay.max(STALLED_AFTER) / SLOW_FACTOR
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_fast_node_does_not_make_the_busy_ones_slow() {
+        let is_slow = |round_trip_ms: fn(u64) -> u64| {
+            let vitals = |of: u64| {
+                let others = (1..=9).filter(|to| *to != of);
+                let time = |to| (NodeId(to), Duration::from_millis(round_trip_ms(to)));
+                Vitals { round_trips: others.map(time).collect(), ..Vitals::default() }
+            };
+            let others = (2..=9).map(|node| (NodeId(node), vitals(node))).collect();
+            slowness(NodeId(1), &vitals(1), &others, |_| Duration::ZERO).is_some()
+        };
+        assert!(is_slow(|node| if node == 1 { 600 } else { 20 }));
+        assert!(!is_slow(|node| [600, 200, 200, 200, 200, 200, 200, 20, 20][node as usize - 1]));
+    }
 }

@@ -5,5 +5,6 @@ pub(crate) mod clocks;
 pub(crate) mod conditions;
 pub(crate) mod failure_detector;
 pub(crate) mod fitness;
+pub(crate) mod liveness;
 pub(crate) mod peer_details;
 pub(crate) mod peer_status;

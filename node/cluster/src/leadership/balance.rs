@@ -131,7 +131,9 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
         // Rotate the starting point, so that followers that always lag do not block the others.
         let from = turn % moves.len().max(1);
         moves.rotate_left(from);
-        let count = TRANSFERS_AT_ONCE.max(member.replicas.all_running().len() / REPLICAS_PER_TRANSFER);
+        // On a starved node, many transfers at once would time out, and each would cost an election.
+        let share = member.replicas.all_running().len() / REPLICAS_PER_TRANSFER;
+        let count = if member.delays.is_starved() { TRANSFERS_AT_ONCE } else { TRANSFERS_AT_ONCE.max(share) };
         moves.truncate(count);
         turn = turn.wrapping_add(count);
         join_all(moves.iter().map(|(replica, to)| async move {

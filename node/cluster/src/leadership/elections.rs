@@ -226,7 +226,7 @@ impl Elections {
             watch.rank = None;
             let Some(replica) = member.replicas.running(id) else { continue };
             let ballot = watch.ballot.clone();
-            tracing::debug!(replica = %id, term = ballot.term(), "starting an election");
+            tracing::debug!(replica = %id, term = ballot.term(), had_leader = ballot.is_elected(), "starting an election");
             member.elections.fetch_add(1, Relaxed);
             tokio::spawn(async move { replica.raft().stand(&ballot).await });
         }
@@ -382,11 +382,13 @@ enum Report {
 }
 
 fn report_of(member: &Member, node: NodeId, ballot: &Ballot, since: Instant) -> Report {
+    // A starved node is also late in updating its status.
+    let current_from = since + member.delays.with_round_trips_to(node, STATUS_AFTER, NOTICE_ROUND_TRIPS);
     let report = |requested: Instant, status: &NodeStatus| {
         let leader = status.replica(ballot.candidate());
         match leader.is_some_and(|known| known.role == ReplicaRole::Leader && known.term >= ballot.term()) {
             true => Report::Leads,
-            false if requested < since + STATUS_AFTER => Report::Nothing,
+            false if requested < current_from => Report::Nothing,
             false => Report::DoesNotLead,
         }
     };

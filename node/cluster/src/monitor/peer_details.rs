@@ -77,7 +77,7 @@ impl Member {
     /// that, it would report itself to clients as the only node.
     pub async fn meet_others(&self) {
         while !self.peer_details.met.load(Acquire) {
-            if self.has_met_others() || self.peer_details.created.elapsed() >= MET_WITHIN {
+            if self.has_met_others() || self.peer_details.created.elapsed() >= self.delays.extended(MET_WITHIN) {
                 self.peer_details.met.store(true, Release);
             } else {
                 sleep(POLL_INTERVAL).await;

@@ -1,10 +1,10 @@
-//! The task that pings the other nodes and feeds the failure detector.
+//! The tasks that ping the other nodes and feed the failure detector, and the watchdog of the main runtime.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use quorate_cluster_config::NodeId;
 use quorate_raft::every;
-use tokio::time::Instant;
+use tokio::{runtime::Handle, task::JoinSet, time::Instant};
 
 use crate::{Member, health::failure_detector::PingOutcome};
 
@@ -18,17 +18,34 @@ const REFUSED_WITHIN: Duration = Duration::from_millis(100);
 const PING_TIMEOUT: Duration = Duration::from_secs(1);
 /// A gap of this length between two iterations means that this node itself was stalled. It then suspects no other node.
 const STALLED_AFTER: Duration = Duration::from_millis(400);
+/// The interval at which the main runtime shows that it runs.
+const WATCHDOG_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Runs the pings on their own thread, and measures how late the main runtime is.
+pub(crate) async fn watch_liveness(member: Arc<Member>) {
+    let _thread = member.liveness.start().inspect_err(|error| {
+        tracing::warn!(%error, "cannot start the thread for pings; they may be late when this node is busy");
+    });
+    let mut pings = JoinSet::new();
+    pings.spawn_on(ping_peers(member.clone()), &member.liveness.runtime().unwrap_or_else(Handle::current));
+    let mut ticks = every(WATCHDOG_INTERVAL);
+    let mut last = Instant::now();
+    loop {
+        // The first tick lies in the past.
+        let due = ticks.tick().await.max(last);
+        last = Instant::now();
+        member.delays.record_lateness(last.duration_since(due));
+        member.liveness.note_progress(last, &member.delays);
+    }
+}
+
 /// Pings all other nodes, and updates the failure detector from the responses.
-pub(crate) async fn ping_peers(member: Arc<Member>) {
+async fn ping_peers(member: Arc<Member>) {
     let mut ticks = every(PING_INTERVAL);
     let mut last_update = Instant::now();
     loop {
         let in_time = tokio::select! {
-            due = ticks.tick() => {
-                // The first tick lies in the past.
-                member.delays.record_lateness(due.max(last_update).elapsed());
-                true
-            }
+            _ = ticks.tick() => true,
             () = member.detector.ping_now.notified() => false,
         };
         let now = Instant::now();
@@ -41,6 +58,9 @@ pub(crate) async fn ping_peers(member: Arc<Member>) {
         }
         let changed = member.detector.update(&nodes, now, stalled);
         member.delays.update(&nodes, &member.detector.suspects());
+        if member.liveness.hangs(now) {
+            continue;
+        }
         // New suspects are sent to the other nodes immediately.
         for (node, heard) in member.detector.to_ping(member.identity.node, now, in_time || changed) {
             tokio::spawn(ping(member.clone(), node, heard));
@@ -52,12 +72,11 @@ async fn ping(member: Arc<Member>, node: NodeId, heard: bool) {
     let suspects: Vec<NodeId> = member.detector.suspects().iter().copied().collect();
     let timeout = member.delays.extended(PING_TIMEOUT);
     let ask = async {
-        let client = member.rpc.get(node).await.ok()?;
-        let sent = Instant::now();
+        let client = member.transport.pings.get(node).await.ok()?;
         let response = client.ping(crate::peers::within(timeout), member.identity.node, suspects, heard).await;
-        match response {
-            Ok(_) => member.record_round_trip(node, sent.elapsed()),
-            Err(_) => client.discard(),
+        if response.is_err() {
+            client.discard();
+            member.rpc.discard(node);
         }
         response.ok()
     };
@@ -68,9 +87,6 @@ async fn ping(member: Arc<Member>, node: NodeId, heard: bool) {
         Ok(None) | Err(_) => PingOutcome::None,
     };
     let is_refused = outcome == PingOutcome::Refused;
-    if outcome == PingOutcome::None {
-        member.healing.record_round_trip(node, began.elapsed());
-    }
     member.detector.record_outcome(node, outcome, Instant::now());
     // Until the node is suspected, it is pinged more often.
     if is_refused && !member.detector.suspects().contains(&node) {

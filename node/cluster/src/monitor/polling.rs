@@ -48,7 +48,9 @@ async fn ask_report(member: &Member, node: NodeId, client: &PeerCalls) {
         },
     };
     member.healing.take(node, vitals);
-    member.record_round_trip(node, requested.elapsed());
+    // Unlike a ping, a report has waited behind the other work of both nodes, as all requests with a timeout do.
+    member.delays.record_round_trip(node, requested.elapsed(), Instant::now());
+    member.healing.record_round_trip(node, requested.elapsed());
     member.peer_details.take(node, listeners, machine);
     if let Some(report) = report {
         member
@@ -62,10 +64,22 @@ async fn ask_report(member: &Member, node: NodeId, client: &PeerCalls) {
 pub(crate) async fn poll_peers(member: Arc<Member>) {
     // Each node has one poll in flight, so one that hangs does not delay the polls of the others.
     let (mut ticks, mut polls, mut polled) = (every(INTERVAL), FuturesUnordered::new(), BTreeSet::new());
+    // The nodes whose last poll has timed out.
+    let mut late = BTreeSet::new();
     loop {
         tokio::select! {
             biased;
-            Some(node) = polls.next() => drop(polled.remove(&node)),
+            Some(ended) = polls.next() => {
+                let (node, has_timed_out): (NodeId, bool) = ended;
+                polled.remove(&node);
+                if !has_timed_out {
+                    late.remove(&node);
+                } else if !late.insert(node) {
+                    // A firewall may drop this connection alone, which the pings would not notice.
+                    late.remove(&node);
+                    member.rpc.discard(node);
+                }
+            }
             _ = ticks.tick() => {
                 let others = member.directory.nodes().into_iter().filter(|node| *node != member.identity.node);
                 polls.extend(others.filter(|node| polled.insert(*node)).map(|node| poll(&member, node)));
@@ -75,7 +89,8 @@ pub(crate) async fn poll_peers(member: Arc<Member>) {
     }
 }
 
-async fn poll(member: &Member, node: NodeId) -> NodeId {
+/// Returns the node, and whether its poll has timed out.
+async fn poll(member: &Member, node: NodeId) -> (NodeId, bool) {
     let timeout = member.delays.extended(CALL_TIMEOUT);
     let ask = async {
         let Ok(client) = member.rpc.get(node).await else { return };
@@ -91,6 +106,9 @@ async fn poll(member: &Member, node: NodeId) -> NodeId {
         };
         join(ask_report(member, node, &client), take_status).await;
     };
-    drop(tokio::time::timeout(timeout, ask).await);
-    node
+    let has_timed_out = tokio::time::timeout(timeout, ask).await.is_err();
+    if has_timed_out {
+        member.healing.record_round_trip(node, timeout);
+    }
+    (node, has_timed_out)
 }

@@ -1,8 +1,10 @@
 //! The network abstraction: byte streams behind traits, so that tests can inject faults.
 
 mod prefixed;
+mod socket;
 
 pub use prefixed::Prefixed;
+pub(crate) use socket::adopt_sockets_on_this_thread;
 
 use std::{fmt::Debug, io, net::SocketAddr, time::Duration};
 
@@ -13,6 +15,8 @@ use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
 };
+
+use self::socket::Socket;
 
 /// The idle time before the first keepalive probe, the interval between probes, and the number of probes.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
@@ -62,7 +66,7 @@ impl Listener for TcpListener {
             if let Err(error) = tune(&stream) {
                 tracing::debug!(%from, %error, "cannot set the socket options of a connection");
             }
-            Ok((Box::new(stream) as Stream, from))
+            Ok((Box::new(Socket::new(stream)) as Stream, from))
         })
     }
 }
@@ -79,7 +83,7 @@ impl Net for TcpNet {
         Box::pin(async move {
             let stream = quorate_protocol::connect_tcp(address, CONNECT_TIMEOUT).await?;
             tune(&stream)?;
-            Ok(Box::new(stream) as Stream)
+            Ok(Box::new(Socket::new(stream)) as Stream)
         })
     }
 }

@@ -8,6 +8,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures::future::join_all;
 use quorate_cluster_config::NodeId;
 use quorate_metadata::{Leaving, MetadataState, PeerSecurity};
+use tokio::runtime::Handle;
 use tokio::time::sleep;
 
 use crate::{Member, peers::within};
@@ -29,7 +30,8 @@ pub(crate) async fn migrate_connections(member: Arc<Member>) {
             return;
         }
         for node in others(&member) {
-            match member.transport.secure(node).await {
+            let liveness = member.liveness.runtime().unwrap_or_else(Handle::current);
+            match member.transport.secure(node, &liveness).await {
                 Ok(()) => _ = last_errors.remove(&node),
                 Err(error) => {
                     let why = error.to_string();

@@ -75,7 +75,7 @@ impl PeerServer {
                     let Some(Some(session)) = sessions.get(&frame.session) else { continue };
                     // One request of the maximum size must fit, however small the budget is.
                     let size = u32::try_from(frame.body.len()).unwrap_or(u32::MAX).min(REPLICATION_CLAIM_MAX);
-                    let claim = match self.cluster.replication_bytes(lane) {
+                    let claim = match self.cluster.replication_bytes(lane, frame.session.kind) {
                         Some(budget) => match budget.acquire_many_owned(size).await {
                             Ok(claim) => Some(claim),
                             Err(_) => return,

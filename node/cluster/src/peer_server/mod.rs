@@ -24,7 +24,7 @@ use tarpc::{
     context::Context,
     server::{BaseChannel, Channel},
 };
-use tokio::time::Instant;
+use tokio::{runtime::Handle, task::JoinSet, time::Instant};
 
 use crate::{
     Cluster, Member,
@@ -46,8 +46,8 @@ use crate::{
     registry::AnyReplica,
 };
 
-/// The limit on peer connections, including those in the handshake: four per node, with headroom for reconnects.
-const CONNECTIONS_MAX: u64 = limits::NODES_MAX as u64 * 8;
+/// The limit on peer connections, including those in the handshake: six per node, with headroom for reconnects.
+const CONNECTIONS_MAX: u64 = limits::NODES_MAX as u64 * 12;
 /// The maximum number of concurrent requests on one tarpc connection.
 const RPCS_MAX: usize = 1024;
 /// The time that a request waits for its replica to be created, and the polling interval.
@@ -103,6 +103,7 @@ impl PeerServer {
             cluster.directory().note_connection_from(node);
             if let Some(member) = cluster.member() {
                 member.rpc.end_backoff(node);
+                member.transport.pings.end_backoff(node);
                 member.detector.hear_connection(node, Instant::now());
             }
         }
@@ -135,17 +136,38 @@ impl PeerServer {
         }
     }
 
+    /// Serves requests. A connection moves to the liveness thread if it has carried nothing but pings.
     async fn rpc(self, stream: Stream, is_join_only: bool) {
         let transport = MessageTransport::new(stream, limits::PEER_FRAME_BYTES_MAX);
         let channel = BaseChannel::with_defaults(transport).max_concurrent_requests(RPCS_MAX);
-        let mut requests = std::pin::pin!(channel.requests());
-        while let Some(Ok(request)) = requests.next().await {
+        let mut requests = Box::pin(channel.requests());
+        let mut has_only_pings = true;
+        let (liveness, first) = loop {
+            let Some(Ok(request)) = requests.next().await else { return };
             if is_join_only && !is_join_request(&request.get().message) {
                 log_limit::CLOSED_PEER.count("it sent a request that is restricted to nodes of the cluster");
                 return;
             }
+            has_only_pings &= is_ping(&request.get().message);
+            let member = self.cluster.member().filter(|_| has_only_pings);
+            if let Some(liveness) = member.and_then(|member| member.liveness.runtime()) {
+                break (liveness, request);
+            }
             tokio::spawn(request.execute(self.clone().serve()));
-        }
+        };
+        let main = Handle::current();
+        let serve = async move {
+            let mut requests = futures::stream::iter([Ok(first)]).chain(requests);
+            while let Some(Ok(request)) = requests.next().await {
+                // An older build sends all its requests on one connection.
+                let runtime = if is_ping(&request.get().message) { &Handle::current() } else { &main };
+                runtime.spawn(request.execute(self.clone().serve()));
+            }
+        };
+        // Dropping the set ends the task.
+        let mut serving = JoinSet::new();
+        serving.spawn_on(serve, &liveness);
+        serving.join_next().await;
     }
 
     /// Returns a replica on this node, waiting briefly for it to be created. All nodes create the replicas of a new
@@ -165,6 +187,10 @@ impl PeerServer {
     fn member(&self) -> Result<&Arc<Member>, PeerFailure> {
         self.cluster.member().ok_or(PeerFailure::NotReady)
     }
+}
+
+fn is_ping(request: &PeerApiRequest) -> bool {
+    matches!(request, PeerApiRequest::Ping { .. })
 }
 
 /// Returns true if a peer with join-only access may send this request.
@@ -221,12 +247,15 @@ impl PeerApi for PeerServer {
     }
 
     async fn ping(self, _: Context, from: NodeId, suspects: Vec<NodeId>, heard: bool) -> Vec<NodeId> {
-        let accepts = |us: &Arc<Member>| us.detector.accepts_ping(from, us.peer_statuses.is_up(from), Instant::now());
+        let now = Instant::now();
+        let accepts = |us: &Arc<Member>| {
+            !us.liveness.hangs(now) && us.detector.accepts_ping(from, us.peer_statuses.is_up(from), now)
+        };
         // Without an identity, the caller expects the node that previously had this address. That node is gone.
         if self.cluster.identity().is_none() || !self.cluster.member().is_none_or(accepts) {
             return std::future::pending().await;
         }
-        let hear = |member: &Arc<Member>| member.detector.hear_ping(from, suspects, heard, Instant::now());
+        let hear = |member: &Arc<Member>| member.detector.hear_ping(from, suspects, heard, now);
         self.cluster.member().map(hear).unwrap_or_default()
     }
 

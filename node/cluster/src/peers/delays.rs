@@ -12,7 +12,7 @@ use parking_lot::RwLock;
 use quorate_cluster_config::NodeId;
 use tokio::time::Instant;
 
-/// A node whose tasks run later than this on average is overloaded. A ping passes through about ten tasks on the two nodes.
+/// A node whose tasks run later than this on average is overloaded. A request passes through about ten tasks on the two nodes.
 const LATENESS_TOLERATED: Duration = Duration::from_millis(25);
 /// The greatest factor by which an overloaded node extends its timeouts.
 pub(crate) const EXTENSION_MAX: u32 = 8;
@@ -75,6 +75,10 @@ struct Measured {
     links: BTreeMap<NodeId, Link>,
     /// The longest current round trip to a node that is not suspected.
     farthest: Duration,
+    /// The longest usual one.
+    distance: Duration,
+    /// The time by which the round trips to most of those nodes exceed their usual ones.
+    congestion: Duration,
 }
 
 impl Measured {
@@ -96,7 +100,7 @@ impl Delays {
         let late = late.min(LATENESS_TOLERATED * EXTENSION_MAX);
         let average = &mut self.0.write().lateness;
         // It falls more slowly than it rises, because load comes in bursts.
-        let weight = if late > *average { 4 } else { 16 };
+        let weight = if late > *average { 2 } else { 6 };
         *average = (*average * (weight - 1) + late) / weight;
     }
 
@@ -110,7 +114,32 @@ impl Delays {
         let mut measured = self.0.write();
         measured.links.retain(|node, _| nodes.contains(node));
         let live = measured.links.iter().filter(|(node, _)| !suspects.contains(node));
+        let mut excess: Vec<_> = live.clone().map(|(_, link)| link.current().saturating_sub(link.usual())).collect();
+        let distance = live.clone().map(|(_, link)| link.usual()).max().unwrap_or_default();
         measured.farthest = live.map(|(_, link)| link.current()).max().unwrap_or_default();
+        measured.distance = distance;
+        excess.sort_unstable();
+        measured.congestion = excess.get(excess.len().saturating_sub(1) / 2).copied().unwrap_or_default();
+    }
+
+    /// Returns the longest current round trip to a node that is not suspected.
+    pub fn farthest(&self) -> Duration {
+        self.0.read().farthest
+    }
+
+    /// Returns the part of that round trip that distance explains.
+    pub fn distance(&self) -> Duration {
+        self.0.read().distance
+    }
+
+    /// Returns true if this node's tasks wait long for a CPU.
+    pub(crate) fn is_starved(&self) -> bool {
+        self.0.read().lateness > LATENESS_TOLERATED
+    }
+
+    /// Returns the time that requests to most nodes spend in queues, of the network or of those nodes.
+    pub fn peer_congestion(&self) -> Duration {
+        self.0.read().congestion
     }
 
     /// Returns the round trip that the distance of a node explains.
@@ -163,6 +192,16 @@ mod tests {
         assert_eq!([9_000, 60_000].map(|time| delays.extended(ms(time))), [EXTENDED_MAX, ms(60_000)]);
         delays.update(&[NEAR, FAR].into(), &[FAR].into());
         assert_eq!(delays.extended(ms(1_000)), ms(1_006));
+    }
+
+    #[test]
+    fn only_a_new_delay_to_most_nodes_is_congestion() {
+        let delays = Delays::default();
+        let after = |node, time| {
+            respond(&delays, node, ms(time), Instant::now());
+            delays.peer_congestion().as_millis()
+        };
+        assert_eq!([after(NEAR, 1), after(FAR, 300), after(NEAR, 51), after(FAR, 330)], [0, 0, 0, 30]);
     }
 
     #[test]

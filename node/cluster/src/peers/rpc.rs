@@ -2,6 +2,7 @@
 
 use std::{
     collections::HashMap,
+    error::Error,
     ops::Deref,
     sync::{
         Arc, Weak,
@@ -13,10 +14,10 @@ use std::{
 use quorate_cluster_config::{Address, NodeId, limits};
 use quorate_protocol::MessageTransport;
 use tarpc::{
-    client::{self, RpcError},
+    client::{self, NewClient, RpcError},
     context,
 };
-use tokio::{sync::Mutex, time::Instant};
+use tokio::{runtime::Handle, sync::Mutex, time::Instant};
 
 use super::{
     api::PeerApiClient,
@@ -44,7 +45,15 @@ pub(crate) struct PeerCalls {
 impl PeerCalls {
     fn new(link: PeerLink, them: Greeting) -> Self {
         let is_secured = link.secured.is_some();
-        Self { calls: client(link), version: them.versions.max, is_secured, is_discarded: Arc::default() }
+        let NewClient { client: calls, dispatch } = new_client(link);
+        let is_discarded = Arc::<AtomicBool>::default();
+        let closed = Arc::downgrade(&is_discarded);
+        tokio::spawn(async move {
+            drop(dispatch.await);
+            // A further request would have an unknown outcome, although it was never sent.
+            closed.upgrade().inspect(|closed| closed.store(true, Relaxed));
+        });
+        Self { calls, version: them.versions.max, is_secured, is_discarded }
     }
 
     /// Makes the pool replace this connection. A newer connection to the same node is not affected.
@@ -70,9 +79,15 @@ impl Deref for PeerCalls {
 
 /// Creates a tarpc client on a connection that has completed the handshake.
 pub(crate) fn client(link: PeerLink) -> PeerApiClient {
+    new_client(link).spawn()
+}
+
+fn new_client(
+    link: PeerLink,
+) -> NewClient<PeerApiClient, impl Future<Output = Result<(), impl Error + Send + Sync>> + Send> {
     let mut config = client::Config::default();
     config.max_in_flight_requests = CALLS_MAX;
-    PeerApiClient::new(config, MessageTransport::new(link.stream, limits::PEER_FRAME_BYTES_MAX)).spawn()
+    PeerApiClient::new(config, MessageTransport::new(link.stream, limits::PEER_FRAME_BYTES_MAX))
 }
 
 /// Creates a tarpc context that expires after `deadline`.
@@ -167,6 +182,14 @@ impl RpcPool {
         connecting.await.unwrap_or_else(|error| Err(error.to_string()))
     }
 
+    /// Makes the pool replace its connection to a node, because another connection to it has failed.
+    pub(crate) fn discard(&self, node: NodeId) {
+        let slot = self.slots.lock().get(&node).cloned();
+        if let Some(mut slot) = slot.as_ref().and_then(|slot| slot.try_lock().ok()) {
+            slot.client = None;
+        }
+    }
+
     /// Ends the backoff for a node that is known to be running.
     pub(crate) fn end_backoff(&self, node: NodeId) {
         let slot = self.slots.lock().get(&node).cloned();
@@ -177,8 +200,8 @@ impl RpcPool {
     }
 
     /// Replaces a plaintext connection with TLS. In-flight requests complete on the old connection. New requests are
-    /// not blocked during the attempt, because TLS may not get through.
-    pub(super) async fn secure(&self, node: NodeId, address: &Address) -> Result<(), ConnectError> {
+    /// not blocked during the attempt, because TLS may not get through. `runtime` serves the new connection.
+    pub(super) async fn secure(&self, node: NodeId, address: &Address, runtime: &Handle) -> Result<(), ConnectError> {
         let slot = self.slots.lock().entry(node).or_default().clone();
         if slot.lock().await.usable().is_some_and(|client| client.is_secured) {
             return Ok(());
@@ -186,6 +209,7 @@ impl RpcPool {
         let (link, them) = connect_by_key(&self.dialer, address, self.us, node, Purpose::Rpc).await?;
         let mut slot = slot.lock().await;
         slot.address = Some(address.clone());
+        let _entered = runtime.enter();
         if let Some(before) = slot.client.replace(PeerCalls::new(link, them)) {
             slot.replaced = Arc::downgrade(&before.is_discarded);
         }

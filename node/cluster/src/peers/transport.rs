@@ -3,9 +3,9 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use quorate_cluster_config::{Address, NodeId};
+use quorate_cluster_config::{Address, GroupKind, NodeId};
 use quorate_raft::{BoxFuture, Lane as LaneKind, PeerTransport, PeerUnreachable, Route, Session};
-use tokio::{sync::Mutex, time::Instant};
+use tokio::{runtime::Handle, sync::Mutex, time::Instant};
 
 use super::{
     backoff::Backoff,
@@ -17,7 +17,34 @@ use super::{
     rpc::{RpcPool, within},
 };
 
-const LANES: [LaneKind; 3] = [LaneKind::Heartbeat, LaneKind::Append, LaneKind::Bulk];
+/// One of the lanes to a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum LaneId {
+    Shared(LaneKind),
+    /// The entries of the metadata group, which must not wait behind records.
+    Metadata,
+}
+
+const LANES: [LaneId; 4] = [
+    LaneId::Shared(LaneKind::Heartbeat),
+    LaneId::Shared(LaneKind::Append),
+    LaneId::Shared(LaneKind::Bulk),
+    LaneId::Metadata,
+];
+
+impl LaneId {
+    fn of(group: GroupKind, kind: LaneKind) -> Self {
+        if group == GroupKind::Metadata && kind != LaneKind::Heartbeat { Self::Metadata } else { Self::Shared(kind) }
+    }
+
+    fn purpose(self) -> Purpose {
+        match self {
+            Self::Shared(LaneKind::Append) | Self::Metadata => Purpose::Append,
+            Self::Shared(LaneKind::Heartbeat) => Purpose::Heartbeat,
+            Self::Shared(LaneKind::Bulk) => Purpose::Bulk,
+        }
+    }
+}
 
 #[derive(Debug, Default)]
 struct Slot {
@@ -27,7 +54,7 @@ struct Slot {
     backoff: Backoff,
 }
 
-type Slots = HashMap<(NodeId, LaneKind), Arc<Mutex<Slot>>>;
+type Slots = HashMap<(NodeId, LaneId), Arc<Mutex<Slot>>>;
 
 /// The lanes and RPC connections from this node to its peers.
 #[derive(Debug)]
@@ -36,6 +63,8 @@ pub struct NodeTransport {
     us: Greeting,
     pub(crate) directory: Arc<Directory>,
     pub(crate) rpc: Arc<RpcPool>,
+    /// The connections for pings, which must not wait behind votes, statuses and snapshots.
+    pub(crate) pings: RpcPool,
     pub(crate) delays: Arc<Delays>,
     lanes: parking_lot::Mutex<Slots>,
 }
@@ -44,10 +73,11 @@ impl NodeTransport {
     /// Creates a transport that connects to the nodes in `directory` on demand.
     pub fn new(dialer: Dialer, us: Greeting, directory: Arc<Directory>) -> Self {
         let rpc = Arc::new(RpcPool::new(dialer.clone(), us, directory.clone()));
-        Self { dialer, us, directory, rpc, delays: Arc::default(), lanes: parking_lot::Mutex::default() }
+        let pings = RpcPool::new(dialer.clone(), us, directory.clone());
+        Self { dialer, us, directory, rpc, pings, delays: Arc::default(), lanes: parking_lot::Mutex::default() }
     }
 
-    async fn lane(&self, node: NodeId, kind: LaneKind) -> Result<Arc<Lane>, PeerUnreachable> {
+    async fn lane(&self, node: NodeId, kind: LaneId) -> Result<Arc<Lane>, PeerUnreachable> {
         let slot = {
             let mut lanes = self.lanes.lock();
             lanes.entry((node, kind)).or_default().clone()
@@ -73,7 +103,7 @@ impl NodeTransport {
         let (dialer, us, directory) = (self.dialer.clone(), self.us, self.directory.clone());
         // In its own task: connecting takes several round trips, and a heartbeat may time out before they complete.
         let connecting = tokio::spawn(async move {
-            match connect(&dialer, &address, us, Some(node), purpose(kind)).await {
+            match connect(&dialer, &address, us, Some(node), kind.purpose()).await {
                 Ok((link, _)) => {
                     let lane = Lane::start(link);
                     slot.backoff.succeeded();
@@ -91,14 +121,16 @@ impl NodeTransport {
     }
 
     /// Switches all connections to a node to TLS. Each is replaced only after the new connection is established.
-    pub(crate) async fn secure(&self, node: NodeId) -> Result<(), ConnectError> {
+    /// The one for pings is served by the runtime `liveness`.
+    pub(crate) async fn secure(&self, node: NodeId, liveness: &Handle) -> Result<(), ConnectError> {
         let Some(address) = self.directory.get(node) else { return Ok(()) };
-        self.rpc.secure(node, &address).await?;
+        self.rpc.secure(node, &address, &Handle::current()).await?;
+        self.pings.secure(node, &address, liveness).await?;
         for kind in LANES {
             if self.plain_lane(node, kind).await.is_none() {
                 continue;
             }
-            let (link, _) = connect_by_key(&self.dialer, &address, self.us, node, purpose(kind)).await?;
+            let (link, _) = connect_by_key(&self.dialer, &address, self.us, node, kind.purpose()).await?;
             let slot = self.lanes.lock().entry((node, kind)).or_default().clone();
             if let Some(before) = slot.lock().await.lane.replace(Lane::start(link)) {
                 before.replace();
@@ -114,28 +146,20 @@ impl NodeTransport {
                 return false;
             }
         }
-        self.rpc.is_secured(node).await
+        self.rpc.is_secured(node).await && self.pings.is_secured(node).await
     }
 
     /// Returns the lane of this kind if it is in use and does not use TLS.
-    async fn plain_lane(&self, node: NodeId, kind: LaneKind) -> Option<Arc<Lane>> {
+    async fn plain_lane(&self, node: NodeId, kind: LaneId) -> Option<Arc<Lane>> {
         let slot = self.lanes.lock().get(&(node, kind)).cloned()?;
         let slot = slot.lock().await;
         slot.lane.as_ref().filter(|lane| !lane.is_secured && !lane.is_broken()).cloned()
     }
 }
 
-fn purpose(lane: LaneKind) -> Purpose {
-    match lane {
-        LaneKind::Append => Purpose::Append,
-        LaneKind::Heartbeat => Purpose::Heartbeat,
-        LaneKind::Bulk => Purpose::Bulk,
-    }
-}
-
 impl PeerTransport for NodeTransport {
     fn open_session(&self, route: Route, lane: LaneKind) -> BoxFuture<'_, Result<Session, PeerUnreachable>> {
-        Box::pin(async move { self.lane(route.node, lane).await?.open_session(route) })
+        Box::pin(async move { self.lane(route.node, LaneId::of(route.kind, lane)).await?.open_session(route) })
     }
 
     fn call(&self, route: Route, request: Bytes, deadline: Duration) -> BoxFuture<'_, Result<Bytes, PeerUnreachable>> {

@@ -30,7 +30,7 @@ use quorate_node_broker::{
 use quorate_node_cluster::Member;
 use quorate_protocol::ProduceRequest as Append;
 use quorate_record::{BatchHeader, is_transactional};
-use tokio::task::consume_budget;
+use tokio::{task::consume_budget, time::Instant};
 
 use super::{
     leader_hints::{self, MisdirectedPartition},
@@ -119,6 +119,7 @@ pub(crate) async fn begin(
     let mut claimed = if is_oversized { None } else { append::claim(&budget, size, is_led).await? };
     let acks = request.acks;
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0)).max(TIMEOUT_MIN);
+    let deadline = Instant::now() + timeout;
     let state = member.metadata.state();
     let request_error = check_acks(acks).err().or_else(|| is_oversized.then(|| too_large(size)));
     // As in Kafka, only a transactional batch needs the id. Some clients send an empty one with all others.
@@ -153,10 +154,16 @@ pub(crate) async fn begin(
                 Ok::<_, KafkaError>(append::check(member, &session.client, append, author, writer, claimed.as_mut())?)
             };
             let started = match check() {
-                Ok(checked) => {
+                Ok(mut checked) => {
+                    if acks != ACKS_NONE {
+                        checked.give_up_at(deadline);
+                    }
+                    // Back-pressure: further requests stay in the network buffers meanwhile.
+                    checked.wait_for_turn().await;
                     let log_start_offset = checked.log_start_offset();
                     let queued = order.queue.take(checked.partition, append(checked, sequenced.clone()).boxed()).await;
-                    Ok(StartedAppend { queued, sequenced, log_start_offset })
+                    // It must not hold its part of the window idle while the next batch waits for its turn.
+                    Ok(StartedAppend { queued: queued.detached(), sequenced, log_start_offset })
                 }
                 Err(error) => Err(record_rejection(error, sequenced.as_ref(), None)),
             };

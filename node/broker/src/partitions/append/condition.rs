@@ -43,6 +43,7 @@ impl Checked {
                 "a batch with a condition on its key must have an idempotency key, and no expected end offset";
             return Err(ApiError::new(ErrorCode::InvalidRequest, message).into());
         };
+        self.take_turn().await?;
         let (id, arrived, timeout) = (self.partition, self.arrived, self.request.timeout.min(RESPONSE_WAIT_MAX));
         let background = self.background.clone();
         let mut admitted = |ticket, batch_bytes| Admitted {
