@@ -18,8 +18,8 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand, ValueEnum};
 
 use commands::{
-    check, crowd, failover, figures, grow, list, node, overload, pipelining, power_cuts, repair, replay, retries, run,
-    simulate, verify_lines,
+    check, crowd, failover, figures, flood, grow, list, node, overload, pipelining, power_cuts, repair, replay,
+    retries, run, simulate, verify_lines,
 };
 
 /// Runs clusters under faults and checks the results
@@ -60,6 +60,8 @@ enum Command {
     Failover(failover::Arguments),
     /// Measures how quickly a thousand clients are served by a new leader
     Crowd(crowd::Arguments),
+    /// Floods a cluster with each kind of request, and checks that a quiet client is still served
+    Flood(flood::Arguments),
     /// Measures how adding a fourth node affects producers, and how quickly it receives its share of the replicas
     Grow(grow::Arguments),
     /// Overloads nodes with ten times the producers they can serve and a thousand slow readers
@@ -93,6 +95,7 @@ fn main() -> ExitCode {
         Command::Check(arguments) => check::run(&arguments, output),
         Command::List => list::run(output),
         Command::Failover(arguments) => failover::run(&arguments, output),
+        Command::Flood(arguments) => flood::run(&arguments, output),
         Command::Grow(arguments) => grow::run(&arguments, output),
         Command::Overload(arguments) => overload::run(&arguments, output),
         Command::Pipelining(arguments) => pipelining::run(&arguments, output),

@@ -106,6 +106,8 @@ pub(super) fn topic_name(topic: u32) -> Result<TopicName, String> {
 
 /// Overrides the numbers of partitions in [`TOPICS`]. Only a simulated run sets it, which has its own process.
 pub(super) static PARTITIONS_PER_TOPIC: OnceLock<u32> = OnceLock::new();
+/// The longest round trip between two nodes without a fault. Only a simulated run sets it, too.
+pub(super) static ROUND_TRIP: OnceLock<Duration> = OnceLock::new();
 
 /// All partitions of the run, except those of the compacted topic.
 pub(super) fn partitions() -> impl Iterator<Item = PartitionKey> {
@@ -423,6 +425,16 @@ impl ChaosCluster {
             ..TopicConfig::default()
         };
         create_topic(client, name, config).await
+    }
+
+    /// Describes the first error in the log of each node, apart from those about the archive, whose store has faults of its own.
+    pub(super) fn logged_errors(&self) -> impl Iterator<Item = String> {
+        (1..).zip(&self.nodes).filter_map(|(number, node)| {
+            let log = node.log();
+            let mut errors = log.lines().filter(|line| line.split_whitespace().nth(1) == Some("ERROR"));
+            let line = errors.find(|line| !line.contains("ERROR quorate_node_broker::archive::"))?;
+            Some(format!("node {number} has logged an error without a cause: {line}"))
+        })
     }
 
     /// Waits until every replica of the topic runs and holds all committed records.

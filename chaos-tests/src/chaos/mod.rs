@@ -13,6 +13,7 @@ pub mod crowd;
 mod defects;
 mod drain;
 pub mod failover;
+pub mod flood;
 pub mod grow;
 mod healed;
 pub mod nemesis;

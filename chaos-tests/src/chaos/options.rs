@@ -255,6 +255,13 @@ impl RunOptions {
         self.simulated.as_ref().map_or(&[], |simulated| &simulated.procedures)
     }
 
+    /// Returns true if the run breaks something that needs an operator's attention. Crashes, pauses and network faults do not.
+    pub(super) fn may_cause_errors(&self) -> bool {
+        use NemesisKind::{Damage, DiskErrors, FailSync, FullDisk};
+        self.nemeses.iter().any(|kind| matches!(kind, FullDisk | FailSync | DiskErrors | Damage))
+            || !self.lasting.is_empty()
+    }
+
     /// The command that repeats the run.
     #[must_use]
     pub fn command(&self) -> String {

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use super::{
     archive::{self, Backup},
-    cluster::{ChaosCluster, Network, PARTITIONS_PER_TOPIC, Shape, connect, topic_name},
+    cluster::{ChaosCluster, Network, PARTITIONS_PER_TOPIC, ROUND_TRIP, Shape, connect, topic_name},
     control_plane::{ControlPlane, REBUILD_AFTER},
     defects::Defects,
     drain::drain,
@@ -155,6 +155,7 @@ async fn phases(
 ) -> Result<(), String> {
     if let Some(simulated) = &options.simulated {
         cluster.set_latency(CLIENTS, simulated.latency, options.seed);
+        ROUND_TRIP.get_or_init(|| simulated.round_trip);
         cluster.set_latency(CLIENTS + 1, simulated.round_trip / 2, options.seed);
     }
     if options.secure {
@@ -249,6 +250,9 @@ async fn phases(
     }
     stop(cluster, defects).await;
     find_refused(cluster, &damaged, &failed, defects);
+    if !options.may_cause_errors() {
+        cluster.logged_errors().for_each(|error| defects.add(error));
+    }
     let read = |(topic, info): &(u32, TopicInfo)| replica_logs::read(cluster, *topic, info, &damaged, recorder);
     facts.damaged_at_the_end = topics.iter().map(read).sum();
     if options.simulated.is_none()

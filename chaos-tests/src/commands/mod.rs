@@ -4,6 +4,7 @@ pub(crate) mod check;
 pub(crate) mod crowd;
 pub(crate) mod failover;
 pub(crate) mod figures;
+pub(crate) mod flood;
 pub(crate) mod grow;
 pub(crate) mod list;
 pub(crate) mod node;

@@ -25,6 +25,8 @@ const KEY_STREAMS_STREAM: u64 = u64::MAX - 24;
 
 /// The stream that decides whether a run has an archive.
 const ARCHIVE_STREAM: u64 = u64::MAX - 25;
+/// The stream that decides the distance between the nodes, and the speed of their CPUs.
+const DELAYS_STREAM: u64 = u64::MAX - 27;
 
 /// Each seed has one of these, because most bugs show only when leaders change abruptly.
 const FAILOVERS: [NemesisKind; 4] =
@@ -162,11 +164,15 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
     let chosen = if is_light { &[Quorate] } else { chosen };
     let clients = if limits.clients.is_empty() { chosen } else { &limits.clients };
 
+    let delays = &mut SplitMix64::stream(seed, DELAYS_STREAM);
+    let round_trip = Duration::from_millis(one_of(delays, &[0, 0, 0, 0, 0, 40, 160, 300]));
+    let cpu_wait_micros = one_of(delays, &[0, 0, 0, 0, 0, 0, 2_000, 10_000]);
     let settings = [
         ("QUORATE_WORKER_THREADS", one_of(random, &[1, 1, 2])),
         ("QUORATE_LOG__WRITER_THREADS", one_of(random, &[1, 1, 2])),
         ("CHAOS_NODE_JOURNAL_REGION_BYTES", one_of(random, &[32 << 10, 64 << 10, 256 << 10])),
         ("CHAOS_NODE_SYNC_MICROS", one_of(random, &[0, 1_000, 10_000])),
+        ("CHAOS_NODE_CPU_WAIT_MICROS", cpu_wait_micros),
     ];
     // Only large segments are damaged or recycled.
     let has_damage = nemeses.contains(&NemesisKind::Damage);
@@ -178,7 +184,7 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
             .filter(|_| !has_damage && !nemeses.contains(&NemesisKind::Trim))
             .map(Duration::from_millis),
         latency: Duration::from_millis(one_of(random, &[0, 0, 1, 5])),
-        round_trip: limits.round_trip.unwrap_or_default(),
+        round_trip: limits.round_trip.unwrap_or(round_trip),
         has_bulk_writes: (random.chance(1, 3) && !is_light) || has_damage,
         faults: limits.faults.clone(),
         procedures: limits

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::{Client, Name, NodeId, NodeState, PartitionInfo, TopicName};
+use quorate::{Client, Name, NodeId, NodeState, PartitionInfo, Record, TopicName};
 use quorate_chaos_tests::{
     harness::{
         Cluster, NodeKind, WayIn, Writers, assert_exactly_once, connect, try_connect, until, wait_until_healthy,
@@ -105,4 +105,23 @@ async fn a_node_joins_from_another_region_and_keeps_its_leaderships() {
     sleep(Duration::from_secs(30)).await;
     assert_eq!(client.conditions().await.unwrap(), []);
     assert!(partitions(&client, &topic).await.iter().any(|partition| partition.leader == Some(NodeId(4))));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_finds_distant_leaders_when_its_near_node_is_cut_off() {
+    if is_real_time() {
+        return;
+    }
+    let cluster = Cluster::start(NodeKind::Simulated, 3).await;
+    let client = cluster.client().await;
+    let topic = cluster.create_topic(&client, "orders", 3).await;
+    let near = partitions(&client, &topic).await.into_iter().find(|partition| partition.leader == Some(NodeId(1)));
+    let producer = client.producer(&topic).partition(Some(near.unwrap().index)).build().await.unwrap();
+    let append = async || producer.send(Record::new("order", 0).into()).await.unwrap().await.unwrap().offset;
+    assert_eq!(append().await, 0);
+
+    move_away(&cluster, &[2, 3], &[CLIENTS]);
+    let cut = [2, 3].map(|to| Link { from: 1, to }).into_iter().flat_map(|link| [link, link.reversed()]);
+    cluster.links.install(2, cut.map(|link| (link, Rule::Drop)).collect());
+    assert_eq!(append().await, 1);
 }

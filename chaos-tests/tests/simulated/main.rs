@@ -21,6 +21,7 @@ mod membership;
 mod metadata_log;
 mod missing_node;
 mod move_steps;
+mod overload;
 mod paused_node;
 mod power_cycle;
 mod rebalance;

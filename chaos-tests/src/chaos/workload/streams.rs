@@ -19,7 +19,7 @@ use tokio::{
     time::sleep,
 };
 
-use super::{Process, STOP_MAX, Start, TIMEOUT, join, kafka, relaxed, transactions::TRANSACTION_TIMEOUT};
+use super::{Process, STOP_MAX, Start, TIMEOUT, join, kafka, relaxed, transactions::transaction_timeout};
 use crate::{
     chaos::{
         cluster::{ChaosCluster, REPLICAS, connect, topic_name},
@@ -243,7 +243,7 @@ impl Racer {
         let mut random = SplitMix64::stream(self.process.seed, u64::from(self.process.number) + 1);
         let mut number = 0;
         while self.process.pause(8 * relaxed(PACE)).await {
-            let building = self.client.transactional("key-streams").timeout(TRANSACTION_TIMEOUT).build();
+            let building = self.client.transactional("key-streams").timeout(transaction_timeout()).build();
             let Ok(mut producer) = building.await else { continue };
             number += 1;
             let begun = self.process.recorder.begin(TRANSACTOR, PARTITION, plain_append(0, number, Outcome::unseen()));

@@ -8,6 +8,7 @@
 //! | `CHAOS_NODE_LATER` | the same as `quorate-chaos node --later` |
 //! | `CHAOS_NODE_JOURNAL_REGION_BYTES` | the size of a region of the journal |
 //! | `CHAOS_NODE_SYNC_MICROS` | the longest time that a sync takes without a fault |
+//! | `CHAOS_NODE_CPU_WAIT_MICROS` | the longest wait of a thread for a CPU; each start of a node gets between a quarter and all of it |
 
 use std::{
     hash::{BuildHasher, RandomState},
@@ -73,6 +74,7 @@ impl Host for SimulatedHost {
             self.node.journal_region_bytes = bytes.into();
         }
         self.sync_time_max = Duration::from_micros(number("CHAOS_NODE_SYNC_MICROS")?.unwrap_or(0).into());
+        let cpu_wait_max = number("CHAOS_NODE_CPU_WAIT_MICROS")?.map(|micros| Duration::from_micros(micros.into()));
         if number(STORE_FAULTS)?.is_some() {
             self.node.archive = OpenArchive::new(|_, url| FaultyStore::open(url, true));
         }
@@ -86,6 +88,9 @@ impl Host for SimulatedHost {
         let ((loaded, extended), process) =
             (NodeConfig::load_extended(&sources).map_err(io::Error::other)?, Process::create());
         self.node.extended = extended;
+        if let Some(cpu_wait_max) = cpu_wait_max.filter(|wait| !wait.is_zero()) {
+            process.slow_down(cpu_wait_max * (1 + (random() % 4) as u32) / 4);
+        }
         logs::attach(process, launch.log);
         self.node.start(loaded.config, process)
     }

@@ -1,6 +1,9 @@
 //! The functions with which a program controls its scheduler. Without one, they have no effect.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::{
+    sync::atomic::{AtomicU64, Ordering},
+    time::Duration,
+};
 
 #[derive(Clone, Copy)]
 #[repr(C, u64)]
@@ -12,6 +15,8 @@ pub(crate) enum Request {
     Resume(u64),
     AddToTrace(u64),
     SetClockReadsFree(bool),
+    /// A process, and its longest wait for a CPU in nanoseconds.
+    SlowDown(u64, u64),
 }
 
 #[allow(unreachable_code, unused_variables, reason = "depends on the system")]
@@ -74,6 +79,11 @@ impl Process {
     /// Stops each thread of the process where it next blocks, like SIGSTOP.
     pub fn pause(self) {
         send(Request::Pause(self.0));
+    }
+
+    /// Makes each thread of the process wait for up to this long whenever it wakes up, as on a machine with busy CPUs.
+    pub fn slow_down(self, cpu_wait_max: Duration) {
+        send(Request::SlowDown(self.0, u64::try_from(cpu_wait_max.as_nanos()).unwrap_or(u64::MAX)));
     }
 
     /// Lets a paused process continue.

@@ -33,7 +33,11 @@ pub(super) enum Owed {
 
 impl Injector<'_> {
     pub(super) async fn drain(&mut self, node: u64) -> Result<Action, String> {
-        self.set_drained(node, true).await?;
+        if let Err(why) = self.set_drained(node, true).await {
+            // The request may still take effect.
+            self.owed.push(Owed::Undrain(node));
+            return Err(why);
+        }
         Ok(Action::Drain(node))
     }
 

@@ -51,7 +51,7 @@ impl Transactions {
             Ok(())
         };
         let (invoked_ns, within) =
-            (process.recorder.now_ns(), super::TRANSACTION_TIMEOUT + process.defects.heal_timeout());
+            (process.recorder.now_ns(), super::transaction_timeout() + process.defects.heal_timeout());
         let settled = eventually("all transactions have ended", within, finished).await;
         self.is_settled = settled.is_ok();
         let outcome = settled.map_or_else(Outcome::Fail, |_| Outcome::Ok(()));

@@ -19,7 +19,7 @@ use tokio::{spawn, sync::watch, task::JoinHandle};
 use super::{Process, Start, TIMEOUT, kafka::TransactionalClient};
 use crate::{
     chaos::{
-        cluster::{ChaosCluster, REPLICAS, connect, topic_name},
+        cluster::{ChaosCluster, REPLICAS, ROUND_TRIP, connect, topic_name},
         defects::Defects,
         nemesis::Commits,
         options::{LEDGER, LEDGER_PARTITIONS, RunOptions, SEGMENT_BYTES},
@@ -38,11 +38,16 @@ const READER: u32 = 610;
 const OPERATOR: u32 = 611;
 /// Distinct from the streams of the scenario, of the plan and of the clients.
 const STREAM: u64 = u64::MAX - 23;
-/// The time after which a coordinator aborts a transaction.
-pub(super) const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(8);
+/// The time after which a coordinator aborts a transaction, and the round trips between nodes that are added to it.
+const TIMEOUT_WHEN_NEAR: Duration = Duration::from_secs(8);
+const TIMEOUT_ROUND_TRIPS: u32 = 40;
 const CREATE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The time between forced compaction passes.
 const FORCED_EVERY: Duration = Duration::from_secs(9);
+
+pub(super) fn transaction_timeout() -> Duration {
+    TIMEOUT_WHEN_NEAR + ROUND_TRIP.get().copied().unwrap_or_default() * TIMEOUT_ROUND_TRIPS
+}
 
 pub(super) fn key_of(index: u32) -> PartitionKey {
     PartitionKey { topic: LEDGER, index }

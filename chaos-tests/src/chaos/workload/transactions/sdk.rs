@@ -7,7 +7,7 @@ use quorate::{
 };
 use tokio::time::{sleep, timeout};
 
-use super::{GIVE_UP_AFTER, Range, STALL, Script, Step, TRANSACTION_TIMEOUT, Transactor, group_of, readers::read};
+use super::{GIVE_UP_AFTER, Range, STALL, Script, Step, Transactor, group_of, readers::read, transaction_timeout};
 use crate::{
     chaos::{
         cluster::connect,
@@ -37,7 +37,7 @@ impl SdkClient {
 impl Transactor for SdkClient {
     async fn init(&mut self, id: String) -> Result<(), String> {
         // The new producer finds what the old one has left open.
-        let producer = self.client.transactional(&id).timeout(TRANSACTION_TIMEOUT).build().await;
+        let producer = self.client.transactional(&id).timeout(transaction_timeout()).build().await;
         let producer = producer.map_err(|error| error.to_string())?;
         self.current = None;
         let group = Name::parse(group_of(ClientKind::Quorate)).map_err(|error| error.to_string())?;

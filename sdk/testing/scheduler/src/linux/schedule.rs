@@ -2,7 +2,7 @@
 //!
 //! Stopping and resuming real threads is in `turn.rs`.
 
-use std::{ffi::c_int, sync::atomic::AtomicU32, time::Duration};
+use std::{collections::BTreeMap, ffi::c_int, sync::atomic::AtomicU32, time::Duration};
 
 use crate::linux::random::Random;
 
@@ -71,6 +71,8 @@ pub(crate) struct Schedule {
     /// The program's random bytes. Separate from `choices`, so that using more of them does not change the schedule.
     pub(crate) entropy: Random,
     has_late_wakeups: bool,
+    /// The longest wait for a CPU of each slow process, in nanoseconds.
+    cpu_waits: BTreeMap<u64, u64>,
     pub(crate) are_clock_reads_free: bool,
     turn_count: u64,
     trace: u64,
@@ -89,6 +91,7 @@ impl Schedule {
             choices,
             entropy,
             has_late_wakeups,
+            cpu_waits: BTreeMap::new(),
             are_clock_reads_free: false,
             turn_count: 0,
             trace: 0,
@@ -149,6 +152,10 @@ impl Schedule {
         self.entries.iter_mut().filter(|entry| entry.process == process).for_each(|entry| entry.is_paused = is_paused);
     }
 
+    pub(crate) fn slow_down(&mut self, process: u64, wait_ns_max: u64) {
+        self.cpu_waits.insert(process, wait_ns_max);
+    }
+
     pub(crate) fn add_to_trace(&mut self, value: u64) {
         self.trace = Random(self.trace ^ value).next();
     }
@@ -191,7 +198,9 @@ impl Schedule {
 
     fn end_wait(&mut self, index: usize, timed_out: bool) {
         let is_late = self.has_late_wakeups && self.choices.one_in(LATE_ONE_IN);
-        let delay = Duration::from_nanos(if is_late { self.choices.below(LATE_NS_MAX) } else { 0 });
+        let cpu_wait_max = self.cpu_waits.get(&self.entries[index].process).copied().unwrap_or(0);
+        let delay_max = if is_late { LATE_NS_MAX } else { cpu_wait_max };
+        let delay = Duration::from_nanos(if delay_max > 0 { self.choices.below(delay_max) } else { 0 });
         let entry = &mut self.entries[index];
         (entry.event, entry.until, entry.timed_out) = (None, self.now + delay, timed_out);
     }

@@ -27,6 +27,7 @@ pub(super) unsafe fn serve(request: *const Request) -> c_long {
             Request::SetProcess(process) => schedule.set_process(process),
             Request::Pause(process) => schedule.set_paused(process, true),
             Request::Resume(process) => schedule.set_paused(process, false),
+            Request::SlowDown(process, wait_ns_max) => schedule.slow_down(process, wait_ns_max),
             Request::AddToTrace(value) => schedule.add_to_trace(value),
             Request::SetClockReadsFree(are_free) => schedule.are_clock_reads_free = are_free,
         }

@@ -150,12 +150,15 @@ impl Transactor for TransactionalClient {
     }
 
     async fn transact(&mut self, script: &mut Script) -> (Ending, bool) {
-        let failure = match self.steps(script).await {
+        let stepped = self.steps(script).await;
+        // After a timeout, the abort succeeds although the epoch is no longer valid.
+        let is_fenced = matches!(stepped, Err(Error::Response(ProducerFenced | InvalidProducerEpoch)));
+        let failure = match stepped {
             Ok(is_complete) => (!is_complete).then(|| "a request was given up".to_owned()),
             Err(error) => Some(self.note(error)),
         };
         let (ending, goes_on) = match failure {
-            Some(why) => (Ending::Aborted(why), self.abort().await),
+            Some(why) => (Ending::Aborted(why), self.abort().await && !is_fenced),
             None if script.is_abandoned => (Ending::Aborted("abandoned".to_owned()), false),
             None if script.reach_end().await => {
                 let ending = self.commit(script.gives_up()).await;

@@ -19,7 +19,7 @@ use super::{
     Producer, TransactionalClient,
     transport::To,
 };
-use crate::chaos::{options::LEDGER, workload::transactions::TRANSACTION_TIMEOUT};
+use crate::chaos::{options::LEDGER, workload::transactions::transaction_timeout};
 
 /// The first attempt of one in this many requests is delayed. The client retries an EndTxn, and half of the others.
 const END_DELAYED_ONCE_IN: u64 = 4;
@@ -38,7 +38,7 @@ impl TransactionalClient {
     pub(super) async fn init_producer(&mut self, current: Option<Producer>) -> Result<(), Error> {
         let mut request = InitProducerIdRequest::default()
             .with_transactional_id(Some(self.transport.id.clone()))
-            .with_transaction_timeout_ms(TRANSACTION_TIMEOUT.as_millis() as i32);
+            .with_transaction_timeout_ms(transaction_timeout().as_millis() as i32);
         if let Some(Producer { id, epoch }) = current {
             request = request.with_producer_id(id).with_producer_epoch(epoch);
         }
