@@ -23,7 +23,10 @@ use std::{
 
 use parking_lot::Mutex;
 use quorate_node_cluster::budget::{FairQueue, Flow, Ticket};
-use tokio::time::{Instant, timeout};
+use tokio::{
+    task::yield_now,
+    time::{Instant, timeout},
+};
 
 pub use self::congestion::Resource;
 pub(crate) use self::control::control_load;
@@ -35,6 +38,9 @@ const BYTES_PER_UNIT: usize = 4 << 10;
 const TIME_PER_UNIT: Duration = Duration::from_micros(10);
 /// The largest size of a request, so that a pause of the process is not held against a connection.
 const REQUEST_SIZE_MAX: u32 = 1_024;
+/// A request of this size that had to wait lets the runtime poll its sockets first. A busy runtime does that only after
+/// hundreds of tasks, however long they run, and no queue can favor a request that has not been read.
+const YIELD_SIZE_MIN: u32 = 10;
 /// The window of other requests, for each worker thread. They are in progress only until they first wait.
 const REQUEST_WINDOW_PER_THREAD: u64 = 64;
 /// The longest time that work waits for its turn.
@@ -88,10 +94,14 @@ impl Load {
         size: &AtomicU32,
         mut request: Pin<&mut impl Future<Output = T>>,
     ) -> T {
-        let mut ticket = self.requests.enter(flow, size.load(Relaxed));
+        let expected_size = size.load(Relaxed);
+        let mut ticket = self.requests.enter(flow, expected_size);
         if !ticket.is_admitted() {
             // After the timeout it runs anyway: not every request has a response that tells its client to retry.
             drop(timeout(TURN_WAIT_MAX, ticket.admitted()).await);
+            if expected_size >= YIELD_SIZE_MIN {
+                yield_now().await;
+            }
         }
         let mut ticket = Some(ticket);
         poll_fn(|context| {
@@ -113,5 +123,46 @@ impl Load {
             append_window: self.appends.window(),
             overloaded_by: *self.overloaded_by.lock(),
         }
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use std::{io::Write, os::unix::net::UnixStream, pin::pin};
+
+    use quorate_node_cluster::budget::Origin;
+    use tokio::{io::AsyncReadExt, runtime::Builder, task::JoinSet};
+
+    use super::*;
+
+    #[test]
+    fn a_socket_is_read_while_expensive_requests_wait() {
+        const REQUESTS: u32 = 200;
+        let runtime = Builder::new_current_thread().event_interval(10 * REQUESTS).enable_all().build().unwrap();
+        let (mut sender, receiver) = UnixStream::pair().unwrap();
+        receiver.set_nonblocking(true).unwrap();
+        let served_before = runtime.block_on(async {
+            let load = Arc::new(Load::new(1));
+            let flow = Flow { origin: Origin::User(1), connection: 1, partition: None };
+            let served = Arc::new(AtomicU32::new(0));
+            let first = load.requests.enter(flow, REQUEST_SIZE_MAX);
+            let mut tasks = JoinSet::new();
+            for _ in 0..REQUESTS {
+                let load = load.clone();
+                let served = served.clone();
+                tasks.spawn(async move {
+                    let size = AtomicU32::new(REQUEST_SIZE_MAX);
+                    load.run_request(flow, &size, pin!(async { served.fetch_add(1, Relaxed) })).await
+                });
+            }
+            let mut receiver = tokio::net::UnixStream::from_std(receiver).unwrap();
+            let reader = tokio::spawn(async move { receiver.read_u8().await.map(|_| served.load(Relaxed)) });
+            yield_now().await;
+            sender.write_all(&[1]).unwrap();
+            drop(first);
+            reader.await.unwrap().unwrap()
+        });
+        assert!(served_before < 10, "{served_before} requests ran first");
     }
 }
