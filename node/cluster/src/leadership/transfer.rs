@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use futures::future::join_all;
+use futures::{StreamExt, future::join_all, stream};
 use quorate_cluster_config::{GroupId, NodeId, PartitionId, ReplicaId};
 use quorate_metadata::NodeRow;
 use quorate_protocol::{Condition, ReplicaRole};
@@ -19,8 +19,8 @@ use crate::{Member, peers::Fitness};
 
 /// The number of concurrent leadership transfers.
 pub(super) const AT_ONCE: usize = 16;
-/// The same for an unfit node, whose partitions are unavailable or slow until they have moved.
-const UNFIT_AT_ONCE: usize = 512;
+/// The same for a node that stops or is unfit, whose partitions are unavailable or slow unless they move soon.
+const URGENT_AT_ONCE: usize = 512;
 /// A follower that lags by at most this many committed entries catches up quickly, so the leader waits for it.
 pub(crate) const LAG_MAX: u64 = 64;
 /// The time that a stopping node waits for its leadership transfers.
@@ -132,7 +132,7 @@ impl Resignation {
         let led: BTreeSet<ReplicaId> = led.iter().map(|replica| replica.raft().id()).collect();
         self.tries.retain(|replica, _| led.contains(replica));
         ready.sort_by_key(|(replica, to)| (self.tries.get(&replica.id()).copied(), to.lag));
-        ready.truncate(if fitness.is_unfit() { UNFIT_AT_ONCE } else { AT_ONCE });
+        ready.truncate(if fitness.is_unfit() { URGENT_AT_ONCE } else { AT_ONCE });
         for (replica, _) in &ready {
             *self.tries.entry(replica.id()).or_default() += 1;
         }
@@ -182,15 +182,15 @@ impl Resignation {
 /// Transfers all leadership away from a node that is about to stop, wherever a follower keeps up.
 pub async fn transfer_all_leadership(member: &Arc<Member>) {
     let partitions = member.replicas.all_running();
-    let groups = || partitions.iter().map(|replica| replica.raft()).chain([member.metadata.raft()]);
+    let groups = || [member.metadata.raft()].into_iter().chain(partitions.iter().map(|replica| replica.raft()));
     let led = || groups().filter(|replica| replica.status().role == Role::Leader);
-    let handing = join_all(led().map(|replica| async move {
+    let handing = stream::iter(Vec::from_iter(led())).for_each_concurrent(URGENT_AT_ONCE, |replica| async move {
         // Candidates first: Raft alone does not notice that a follower is gone while there is nothing to send.
         match member.successor(replica) {
             Some(to) => replica.hand_over_if_it_keeps_up(to).await,
             None => replica.hand_over().await,
-        }
-    }));
+        };
+    });
     if tokio::time::timeout(STOP_MAX, handing).await.is_err() {
         let left: Vec<String> = led().take(NAMED_MAX).map(|replica| replica.group_id().to_string()).collect();
         tracing::warn!(
