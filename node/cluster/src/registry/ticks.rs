@@ -73,8 +73,12 @@ impl Replicas {
                 None => _ = self.ticks().settled.lock().remove(replica),
             }
         }
-        waiting.retain(|_, left| {
+        waiting.retain(|replica, left| {
             *left -= 1;
+            if *left == 1 {
+                // By now, a log that is idle after a change has grown by its mark.
+                self.environment().changes.note_for(Watcher::Status, *replica);
+            }
             *left > 0
         });
         Ok(written)
