@@ -9,11 +9,7 @@ use std::{
 use bytes::Bytes;
 use quorate::LoginName;
 use quorate_budget::{Budget, Claim, ClientBudget, Origin, attach};
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore},
-    task::spawn_blocking,
-    time::timeout,
-};
+use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};
 
 use crate::{host::Visitor, problem::Problem};
 
@@ -21,6 +17,8 @@ use crate::{host::Visitor, problem::Problem};
 const WAIT_MAX: Duration = Duration::from_secs(5);
 /// The maximum wait of a reader that could already respond with partial results.
 const SHORT_WAIT_MAX: Duration = Duration::from_millis(20);
+/// The number of uploads that may exceed the budget. With one, a slow user could block the large uploads of all others.
+const UPLOAD_OVERDRAFTS: usize = 2;
 /// The maximum number of threads that decompress and encode records.
 const DECODERS_MAX: usize = 2;
 
@@ -38,25 +36,25 @@ pub(crate) struct Memory {
 #[derive(Debug)]
 struct Pool {
     budget: Arc<Budget>,
-    /// Lets one request at a time grow beyond the budget.
-    overdraft: Arc<Semaphore>,
+    /// One unit for each request that may exceed the budget. A user gets one at most.
+    overdrafts: Arc<Budget>,
 }
 
 impl Pool {
-    fn new(bytes: usize) -> Self {
-        Self { budget: Budget::new(bytes as u64), overdraft: Arc::new(Semaphore::new(1)) }
+    fn new(bytes: usize, overdrafts: usize) -> Self {
+        Self { budget: Budget::new(bytes as u64), overdrafts: Budget::with_alone_max(overdrafts, 1) }
     }
 
     fn of(&self, origin: Origin) -> ByteBudget {
-        ByteBudget { bytes: self.budget.of(origin), overdraft: self.overdraft.clone(), wait_max: WAIT_MAX }
+        ByteBudget { bytes: self.budget.of(origin), overdrafts: self.overdrafts.of(origin), wait_max: WAIT_MAX }
     }
 }
 
 impl Memory {
     pub(crate) fn new(bytes: usize) -> Self {
         Self {
-            whole: Pool::new(bytes),
-            readers: Pool::new(bytes / 2),
+            whole: Pool::new(bytes, UPLOAD_OVERDRAFTS),
+            readers: Pool::new(bytes / 2, 1),
             decoders: Arc::new(Semaphore::new(DECODERS_MAX)),
             user_numbers: RandomState::new(),
         }
@@ -82,7 +80,7 @@ impl Memory {
 #[derive(Clone, Debug)]
 pub(crate) struct ByteBudget {
     bytes: ClientBudget,
-    overdraft: Arc<Semaphore>,
+    overdrafts: ClientBudget,
     wait_max: Duration,
 }
 
@@ -94,8 +92,8 @@ impl ByteBudget {
 
     /// Waits for the permit to exceed the budget. Without it, uploads that hold memory and need more would deadlock, and
     /// a large upload would wait for the slow readers of the same user.
-    pub(crate) async fn overdraft(&self) -> Option<OwnedSemaphorePermit> {
-        self.overdraft.clone().acquire_owned().await.ok()
+    pub(crate) async fn overdraft(&self) -> Claim {
+        self.overdrafts.claim(1).await
     }
 }
 
@@ -115,8 +113,8 @@ pub(crate) struct ReadersBudget {
 pub(crate) struct ReadersClaim {
     /// The same number of bytes in the readers' half and in the whole budget.
     claims: [Claim; 2],
-    overdraft: Option<OwnedSemaphorePermit>,
-    overdraft_slot: Arc<Semaphore>,
+    overdraft: Option<Claim>,
+    overdrafts: ClientBudget,
 }
 
 impl ReadersBudget {
@@ -135,14 +133,12 @@ impl ReadersBudget {
     /// Waits until `bytes` are free, or for the overdraft if they exceed what one user may have.
     pub(crate) async fn claim(&self, bytes: usize) -> Result<ReadersClaim, Problem> {
         let overdraft = match bytes > self.part.bytes.alone_max() {
-            true => {
-                Some(timeout(self.part.wait_max, self.part.overdraft()).await.ok().flatten().ok_or_else(exhausted)?)
-            }
+            true => Some(timeout(self.part.wait_max, self.part.overdraft()).await.map_err(|_| exhausted())?),
             false => None,
         };
         let part = self.part.claim(if overdraft.is_some() { 0 } else { bytes }).await?;
         let whole = self.whole.claim(part.units()).await?;
-        Ok(ReadersClaim { claims: [part, whole], overdraft, overdraft_slot: self.part.overdraft.clone() })
+        Ok(ReadersClaim { claims: [part, whole], overdraft, overdrafts: self.part.overdrafts.clone() })
     }
 
     /// Runs `work` outside the async threads, once a slot is free.
@@ -168,7 +164,7 @@ impl ReadersClaim {
             return true;
         }
         if self.exceeds_share(bytes) {
-            self.overdraft = self.overdraft_slot.clone().try_acquire_owned().ok();
+            self.overdraft = self.overdrafts.try_claim(1);
         }
         self.overdraft.is_some()
     }

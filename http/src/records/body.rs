@@ -15,7 +15,7 @@ use bytes::BytesMut;
 use futures::StreamExt;
 use quorate_budget::Claim;
 use quorate_cluster_config::limits::{CLIENT_BYTES_PER_SECOND_MIN, CLIENT_STALLED_MAX};
-use tokio::{sync::OwnedSemaphorePermit, time::timeout_at};
+use tokio::time::timeout_at;
 
 use crate::{budget::ByteBudget, problem::Problem};
 
@@ -27,7 +27,7 @@ const COPIES: usize = 2;
 pub(crate) struct Received {
     pub(crate) bytes: Bytes,
     pub(crate) claim: Option<Claim>,
-    overdraft: Option<OwnedSemaphorePermit>,
+    overdraft: Option<Claim>,
 }
 
 impl Received {
@@ -49,7 +49,7 @@ impl Received {
                 Some(claim) => claim.merge(more?),
                 None => self.claim = Some(more?),
             },
-            overdraft = budget.overdraft() => self.overdraft = overdraft,
+            overdraft = budget.overdraft() => self.overdraft = Some(overdraft),
         }
         Ok(())
     }

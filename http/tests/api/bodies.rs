@@ -142,7 +142,7 @@ async fn slow_uploads_and_untaken_responses_of_one_client_leave_memory_for_anoth
     }
     assert_eq!(api.send(of_other(value())).await.status, 200, "beside {} responses", untaken.len());
     let large = format!("{}\n", "x".repeat(1023)).repeat(7 << 10);
-    let upload = api.post(LINES, &[("content-length", &large.len().to_string())], large).await;
+    let upload = api.post(LINES, &[("content-length", &large.len().to_string())], large.clone()).await;
     assert_eq!(upload.status, 200, "beside its own responses: {}", upload.text());
     drop(untaken);
 
@@ -151,6 +151,9 @@ async fn slow_uploads_and_untaken_responses_of_one_client_leave_memory_for_anoth
     assert!(timeout(Duration::from_secs(1), &mut uploads).await.is_err());
     let append = api.send(of_other(Request::post(RECORDS).body(Body::from("one")).unwrap())).await;
     assert_eq!(append.status, 200, "{}", append.text());
+    let large = Request::post(LINES).header("content-length", large.len()).body(Body::from(large)).unwrap();
+    let upload = api.send(of_other(large)).await;
+    assert_eq!(upload.status, 200, "larger than the free memory: {}", upload.text());
 }
 
 #[tokio::test(flavor = "multi_thread")]
