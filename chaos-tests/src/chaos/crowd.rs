@@ -148,6 +148,6 @@ async fn send(producer: &Producer) -> Result<(), String> {
     }
 }
 
-fn name(topic: &str) -> Result<TopicName, String> {
+pub(super) fn name(topic: &str) -> Result<TopicName, String> {
     topic.parse().map_err(|error| format!("{topic}: {error}"))
 }

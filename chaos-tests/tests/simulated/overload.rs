@@ -9,12 +9,12 @@ use std::{
 };
 
 use futures::{StreamExt, stream::FuturesOrdered};
-use quorate::{Client, Producer, ProducerRecord, Record};
+use quorate::{Client, Producer, ProducerRecord, Record, TopicName};
 use quorate_chaos_tests::{
     harness::{Cluster, NodeKind, until},
-    proxy::{Link, Rule},
+    proxy::{self, Link, Rule},
 };
-use tokio::task::JoinSet;
+use tokio::{task::JoinSet, time::sleep};
 
 use crate::{WITHIN, is_real_time};
 
@@ -22,6 +22,8 @@ const CLIENTS: u64 = 8;
 const PARTITIONS: u32 = 6;
 /// The batches that a producer has in flight for each partition.
 const IN_FLIGHT: usize = 5;
+const ALL_IN_FLIGHT: u64 = CLIENTS * PARTITIONS as u64 * IN_FLIGHT as u64;
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The disks are in memory.
 const BATCHES_MAX: u64 = 5_000;
 const BATCH_BYTES: usize = 32 << 10;
@@ -53,11 +55,18 @@ async fn overload(client: &Client) -> Option<String> {
     conditions.into_iter().find(|condition| condition.kind == "overloaded").map(|condition| condition.message)
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_quiet_client_overtakes_a_flood_and_the_node_names_its_source() {
-    if is_real_time() {
-        return;
-    }
+/// A cluster that has reported an overload, and the flood that causes it.
+struct Flooded {
+    cluster: Cluster,
+    client: Client,
+    busy: TopicName,
+    quiet: Producer,
+    shared: Arc<Flood>,
+    flooding: JoinSet<()>,
+    message: String,
+}
+
+async fn flooded() -> Flooded {
     let cluster = Cluster::start_with(NodeKind::Simulated, 3, &[("CHAOS_NODE_CPU_WAIT_MICROS", "10000")]).await;
     let client = cluster.client().await;
     let busy = cluster.create_topic(&client, "busy", PARTITIONS).await;
@@ -69,11 +78,42 @@ async fn a_quiet_client_overtakes_a_flood_and_the_node_names_its_source() {
     let shared = Arc::<Flood>::default();
     let mut flooding = JoinSet::new();
     for _ in 0..CLIENTS {
-        let producer = cluster.client().await.producer(&busy).batch_bytes(1).build().await.unwrap();
+        let producer = cluster.client().await.producer(&busy).batch_bytes(1).delivery_timeout(DELIVERY_TIMEOUT);
+        let producer = producer.build().await.unwrap();
         (0..PARTITIONS).for_each(|partition| _ = flooding.spawn(flood(producer.clone(), partition, shared.clone())));
     }
     let reported = async || overload(&client).await.ok_or_else(|| "no node is overloaded".to_owned());
     let message = until("a node reports the overload", WITHIN, reported).await;
+    Flooded { cluster, client, busy, quiet, shared, flooding, message }
+}
+
+async fn record_count(client: &Client, topic: &TopicName) -> u64 {
+    client.consumer(topic).build().await.unwrap().end_offsets().await.unwrap().values().sum()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_waiting_batches_of_clients_that_have_left_are_not_appended() {
+    if is_real_time() {
+        return;
+    }
+    let Flooded { cluster, busy, shared, mut flooding, .. } = flooded().await;
+    flooding.shutdown().await;
+    let links = [1, 2, 3].map(|to| Link { from: proxy::CLIENTS, to });
+    cluster.links.reset(&links);
+    cluster.links.install(2, links.map(|link| (link, Rule::Drop)).into());
+    // The producers must have given up before they can connect again.
+    sleep(2 * DELIVERY_TIMEOUT).await;
+    cluster.links.heal(2);
+    let unacknowledged = record_count(&cluster.client().await, &busy).await - shared.acknowledged.load(Relaxed);
+    assert!(unacknowledged < ALL_IN_FLIGHT / 2, "{unacknowledged} of {ALL_IN_FLIGHT} were appended");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_quiet_client_overtakes_a_flood_and_the_node_names_its_source() {
+    if is_real_time() {
+        return;
+    }
+    let Flooded { cluster: _cluster, client, busy, quiet, shared, flooding, message } = flooded().await;
     assert!(message.contains("its CPUs") && message.contains("from 127.0.0.1, to topic busy"), "{message}");
 
     // In the order of arrival, all batches in flight would be acknowledged first.
@@ -84,11 +124,10 @@ async fn a_quiet_client_overtakes_a_flood_and_the_node_names_its_source() {
         overtaken_by.push(shared.acknowledged.load(Relaxed) - before);
     }
     overtaken_by.sort_unstable();
-    assert!(overtaken_by[4] < CLIENTS * u64::from(PARTITIONS) * IN_FLIGHT as u64 / 2, "{overtaken_by:?}");
+    assert!(overtaken_by[4] < ALL_IN_FLIGHT / 2, "{overtaken_by:?}");
 
     shared.is_over.store(true, Relaxed);
     flooding.join_all().await;
-    let ends = client.consumer(&busy).build().await.unwrap().end_offsets().await.unwrap();
-    assert_eq!(ends.values().sum::<u64>(), shared.acknowledged.load(Relaxed));
+    assert_eq!(record_count(&client, &busy).await, shared.acknowledged.load(Relaxed));
     until("the overload has ended", WITHIN, async || overload(&client).await.map_or(Ok(()), Err)).await;
 }

@@ -17,6 +17,7 @@ pub use self::clients::FloodKind;
 use self::clients::Flooders;
 use super::{
     cluster::{ChaosCluster, Network, Shape, connect},
+    crowd::name,
     overload::allow,
 };
 use crate::harness::{NodeKind, eventually};
@@ -178,8 +179,4 @@ async fn check_calm(client: &Client) -> Result<(), String> {
 async fn terms(client: &Client, topic: &TopicName) -> Result<Vec<u64>, String> {
     let topic = client.topic(topic).await.map_err(|error| error.to_string())?;
     Ok(topic.partitions.iter().map(|partition| partition.leader_epoch).collect())
-}
-
-fn name(topic: &str) -> Result<TopicName, String> {
-    topic.parse().map_err(|error| format!("{topic}: {error}"))
 }

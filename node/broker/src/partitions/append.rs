@@ -71,8 +71,8 @@ pub struct Checked {
     turn_deadline: Instant,
     validation_memory: ClientBudget,
     arrived: Instant,
-    /// The time at which it left that queue.
-    began: Instant,
+    /// The time at which it left that queue, if it had to wait.
+    waited_until: Option<Instant>,
     background: Arc<BackgroundBudget>,
     /// If set, the only term in which the batch may be appended.
     term: Option<u64>,
@@ -207,7 +207,7 @@ fn check_batch(
         place: session.queue_append(partition, size),
         validation_memory: session.validation_budget(),
         arrived,
-        began: arrived,
+        waited_until: None,
         turn_deadline: arrived + TURN_WAIT_MAX,
         background: member.replicas.environment().engine.background().clone(),
         term: None,
@@ -291,8 +291,13 @@ impl Checked {
     pub async fn wait_for_turn(&mut self) {
         if self.is_waiting() {
             drop(timeout_at(self.turn_deadline, self.place.admitted()).await);
-            self.began = Instant::now();
+            self.waited_until = Some(Instant::now());
         }
+    }
+
+    /// Returns the time at which its turn began.
+    fn began(&self) -> Instant {
+        self.waited_until.unwrap_or(self.arrived)
     }
 
     /// Waits for the batch's turn, and repeats the check that this wait may have outdated.
@@ -301,7 +306,7 @@ impl Checked {
         if self.is_waiting() {
             return Err(overloaded(self.partition));
         }
-        if self.began == self.arrived { Ok(()) } else { check_leads(&self.replica, self.partition) }
+        self.waited_until.map_or(Ok(()), |_| check_leads(&self.replica, self.partition))
     }
 
     /// Validates the records and submits the batch to Raft, which may apply backpressure. When this returns, the batch is
@@ -313,7 +318,7 @@ impl Checked {
 
     async fn admit(mut self, audit: &mut WriteAudit) -> Result<Admitted, AppendRejection> {
         self.take_turn().await?;
-        let mut until = self.began + ADMISSION_MAX;
+        let mut until = self.began() + ADMISSION_MAX;
         let batch_bytes = self.request.batch.len() as u64;
         let validated = self.validate(&mut until).await;
         let mut kind = self.kind();
@@ -381,7 +386,7 @@ impl Checked {
         let (timestamps, keys) = match records.check_at_once() {
             Some(checked) => checked?,
             None => {
-                let until = self.began + CLAIM_MAX;
+                let until = self.began() + CLAIM_MAX;
                 let checked = records.check_on_thread(&self.validation_memory, until).await;
                 *admit_until = Instant::now() + ADMISSION_MAX;
                 checked?
