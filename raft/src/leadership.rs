@@ -14,7 +14,7 @@ use std::{
 };
 
 use openraft::{Raft, ServerState, async_runtime::watch::WatchReceiver, raft::TransferLeaderRequest};
-use quorate_cluster_config::ReplicaId;
+use quorate_cluster_config::{GroupId, ReplicaId};
 use tokio::task::JoinHandle;
 
 use crate::{
@@ -77,7 +77,7 @@ impl RaftReplica {
     /// replica would remain a leader that accepts no proposals.
     pub(crate) fn start_transfer(&self, to: ReplicaId) -> JoinHandle<bool> {
         let timeout = self.transport().extended(HAND_OVER_MAX);
-        let transfer = transfer(self.raft().clone(), self.id(), to, self.abdicated().clone(), timeout);
+        let transfer = transfer(self.raft().clone(), self.group_id(), self.id(), to, self.abdicated().clone(), timeout);
         let notes = self.notes().clone();
         tokio::spawn(async move {
             let handed_over = transfer.await;
@@ -139,12 +139,18 @@ impl RaftReplica {
     /// they vote for the successor.
     pub(crate) async fn accept_transfer(
         &self,
-        request: TransferLeaderRequest<TypeConfig>,
+        mut request: TransferLeaderRequest<TypeConfig>,
     ) -> io::Result<Result<(), String>> {
         if *request.to_node_id() == self.id()
             && let Some(damage) = self.store().damage()
         {
             return Ok(Err(format!("its log is damaged: {damage}")));
+        }
+        // After a restart, openraft takes no entry for durable until it has appended one, which an idle partition never does.
+        let is_durable =
+            |last: &LogId| self.store().holds(*last) && self.store().log().durable_through() >= Some(last.index);
+        if request.last_log_id().is_some_and(is_durable) {
+            request = TransferLeaderRequest::new(*request.from_leader(), *request.to_node_id(), None);
         }
         let taking = tokio::time::timeout(TAKE_UP_MAX, self.raft().handle_transfer_leader(request)).await;
         let Ok(taken) = taking else { return Ok(Err("its log was not synced to disk in time".to_owned())) };
@@ -156,6 +162,7 @@ impl RaftReplica {
 /// this leader for the rest of its term, even if the transfer fails. In that case the term is recorded in `abdicated`.
 async fn transfer(
     raft: Raft<TypeConfig, StateMachine>,
+    group: GroupId,
     us: ReplicaId,
     to: ReplicaId,
     abdicated: Arc<AtomicU64>,
@@ -181,8 +188,9 @@ async fn transfer(
     let metrics = metrics.borrow_watched();
     if metrics.state == ServerState::Leader && metrics.current_term == term && abdicated.swap(term, AcqRel) != term {
         tracing::warn!(
+            %group,
             replica = %us,
-            %to,
+            to_replica = %to,
             term,
             "the leadership transfer failed; another replica must start an election"
         );

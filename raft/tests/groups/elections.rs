@@ -105,6 +105,16 @@ async fn a_leader_whose_transfer_fails_steps_down_even_if_the_request_was_cancel
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_that_has_appended_nothing_since_its_restart_accepts_a_transfer() {
+    let (mut cluster, [a, b, _]) = led().await;
+    cluster.crash(b);
+    cluster.restart(b).await.unwrap();
+    assert!(cluster.partition(a).raft().hand_over_to(replica_of(PARTITION, b)).await);
+    assert_eq!(cluster.leader(PARTITION, &cluster.all()).await, b);
+    append(&cluster, b, 1).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_muted_leader_takes_no_proposals_until_it_may_again() {
     let cluster = start().await;
     let a = cluster.all()[0];
