@@ -116,9 +116,10 @@ impl Server {
                 })));
             } else {
                 let server = self.clone();
+                let queued = self.session.queue_request();
                 let serving = request.execute(serve_with(move |context, request| async move {
                     let session = server.session.clone();
-                    session.in_turn(pin!(server.serve().serve(context, request))).await
+                    session.in_turn(queued, pin!(server.serve().serve(context, request))).await
                 }));
                 tokio::spawn(async move {
                     serving.await;

@@ -101,11 +101,12 @@ fn report(member: &Member, usage: &Usage, overload: Option<Overload>) {
         Some(cause) => tracing::warn!(%node, cause, "this node is overloaded"),
         None => tracing::info!(%node, "this node is no longer overloaded"),
     }
-    member.set_notice("overloaded", message);
+    member.set_notice("overloaded", message.map(|cause| format!("overloaded: {cause}")));
 }
 
 fn describe(member: &Member, usage: &Usage, overload: Overload) -> String {
     let (resource, remedy) = match overload.resource {
+        Resource::Cpu if overload.topic.is_none() => ("its CPUs", "send fewer requests, or add CPUs or nodes"),
         Resource::Cpu => ("its CPUs", "use larger batches, or add CPUs or nodes"),
         Resource::Disk => ("its disk", "use compression or faster disks, or add nodes"),
         Resource::Peers => ("the network or the other nodes", "check the bandwidth and the load of the other nodes"),
@@ -114,11 +115,13 @@ fn describe(member: &Member, usage: &Usage, overload: Overload) -> String {
         Origin::User(account) => usage.user_of(account).map(|user| format!("user {user}")),
         Origin::Address(_) => None,
     };
+    // A quota for all unauthenticated clients would also limit the quiet ones.
+    let quota = if sender.is_some() { "set a quota, " } else { "" };
     let sender = sender.unwrap_or_else(|| overload.origin.to_string());
     let state = member.metadata.state();
     let topic = overload.topic.and_then(|topic| state.topic(topic));
     let target = topic.map(|topic| format!(", to topic {}", topic.name)).unwrap_or_default();
     format!(
-        "clients send more than {resource} can handle, so the busiest ones have to wait; the most comes from {sender}{target}; set a quota, {remedy}"
+        "clients send more than {resource} can handle, so the busiest ones have to wait; the most comes from {sender}{target}; {quota}{remedy}"
     )
 }

@@ -28,6 +28,7 @@ use crate::{
     counters::COUNTERS,
     errors,
     limits::{ClientMemory, ConnectionActivity},
+    load::QueuedRequest,
     quotas::Account,
 };
 
@@ -103,9 +104,18 @@ impl ClientSession {
             && self.member().is_ok_and(|member| !allows_anonymous(&member.metadata.state()))
     }
 
-    /// Runs a request other than an append when it is this client's turn. It is pinned, so that it is not stored twice.
-    pub fn in_turn<T>(&self, request: Pin<&mut impl Future<Output = T>>) -> impl Future<Output = T> {
-        self.broker.load.run_request(self.flow(None), &self.request_size, request)
+    /// Queues a request other than an append, as soon as it has been read.
+    pub fn queue_request(&self) -> QueuedRequest {
+        self.broker.load.queue_request(self.flow(None), &self.request_size)
+    }
+
+    /// Runs that request in its turn. It is pinned, so that it is not stored twice.
+    pub fn in_turn<T>(
+        &self,
+        queued: QueuedRequest,
+        request: Pin<&mut impl Future<Output = T>>,
+    ) -> impl Future<Output = T> {
+        self.broker.load.run_request(queued, &self.request_size, request)
     }
 
     /// Queues a batch of this size for its turn.

@@ -156,10 +156,10 @@ async fn read(
             let stepwise = [ApiKey::CreateTopics, ApiKey::CreatePartitions, ApiKey::ElectLeaders];
             let abort_on_close = !last.contains(&prefix.api) && !stepwise.contains(&prefix.api);
             let session = session.clone();
-            let task =
-                tokio::spawn(
-                    async move { session.client.in_turn(pin!(dispatch::handle(session.clone(), frame))).await },
-                );
+            let queued = session.client.queue_request();
+            let task = tokio::spawn(async move {
+                session.client.in_turn(queued, pin!(dispatch::handle(session.clone(), frame))).await
+            });
             InFlightRequest { task, abort_on_close, _unsent: Some(unsent), _active: active }
         });
     }
