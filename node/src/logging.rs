@@ -80,6 +80,11 @@ impl NodeLog {
         *self.0.name.lock() = name.to_string();
     }
 
+    /// Logs what has been left out so far, before the process ends.
+    pub fn finish(&self) {
+        self.summarize(Instant::now() + PERIOD);
+    }
+
     fn new(name: impl fmt::Display) -> Self {
         Self(Arc::new(Shared { name: Mutex::new(name.to_string()), repeats: Mutex::default() }))
     }

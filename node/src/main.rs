@@ -171,5 +171,6 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn std::error::Error>> {
     {
         tracing::warn!(%error, "cannot mark the data directory as a copy; make sure that this process is not restarted");
     }
+    log.finish();
     ended
 }

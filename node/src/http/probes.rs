@@ -9,7 +9,10 @@
 //!
 //! The first two require no authentication: they reveal nothing sensitive, and their callers have no credentials.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering::Acquire},
+    time::Duration,
+};
 
 use http_body_util::Full;
 use hyper::{
@@ -133,7 +136,9 @@ async fn not_ready(broker: &Broker, must_catch_up: bool) -> Option<String> {
         return Some("the restore of the cluster has not begun yet".to_owned());
     }
     let of_node = |why: String| format!("node {}: {why}", member.identity.node);
-    match member.replicas.starting() {
+    // Later replicas do not count, or a new topic would take all nodes out of service at once.
+    let starting = if member.has_caught_up.load(Acquire) { 0 } else { member.replicas.starting() };
+    match starting {
         0 if must_catch_up => match member.cannot_serve_readers() {
             Some(why) => Some(of_node(why)),
             None => caught_up::missing(member).await,

@@ -5,6 +5,7 @@
 //! contain no constantly changing figures, because each change is sent to every client that watches the cluster.
 
 use quorate_cluster_config::PartitionId;
+use quorate_metadata::MetadataState;
 use quorate_protocol::Condition;
 
 use super::{certificate_expiry, exposure};
@@ -146,9 +147,9 @@ impl Member {
     }
 
     fn replicas_failed(&self) -> Option<Condition> {
-        let (failed, all) = self.with_status(failed)?;
-        let Failed { partition, reason, count } = failed?;
         let state = self.metadata.state();
+        let (failed, all) = self.with_status(|status| failed(status, &state))?;
+        let Failed { partition, reason, count } = failed?;
         let topic =
             state.topic(partition.topic).map_or_else(|| partition.topic.to_string(), |row| row.name.to_string());
         let which = format!("partition {} of {topic}: {reason}", partition.index);
@@ -183,8 +184,10 @@ struct Failed {
 }
 
 /// Returns the failed replicas, if any, and whether all replicas of the node have failed.
-fn failed(status: &NodeStatus) -> (Option<Failed>, bool) {
-    let mut failed = status.replicas.iter().filter_map(|replica| Some((replica.partition, replica.failure.as_ref()?)));
+fn failed(status: &NodeStatus, state: &MetadataState) -> (Option<Failed>, bool) {
+    let failed = status.replicas.iter().filter_map(|replica| Some((replica.partition, replica.failure.as_ref()?)));
+    // Those of a deleted topic are stopped on purpose.
+    let mut failed = failed.filter(|(partition, _)| !state.was_deleted(partition.topic));
     let Some((partition, reason)) = failed.next() else { return (None, false) };
     let count = 1 + failed.count();
     (Some(Failed { partition, reason: reason.clone(), count }), count == status.replicas.len())
