@@ -19,6 +19,12 @@ const WAIT_MAX: Duration = Duration::from_secs(5);
 const SHORT_WAIT_MAX: Duration = Duration::from_millis(20);
 /// The number of uploads that may exceed the budget. With one, a slow user could block the large uploads of all others.
 const UPLOAD_OVERDRAFTS: usize = 2;
+/// The number of concurrent appends of the requests that span several partitions, and the most of one request. More would
+/// time out in the queues of the clients.
+const SPREAD_APPENDS_MAX: u64 = 512;
+pub(crate) const APPENDS_PER_REQUEST_MAX: usize = 256;
+/// The maximum time that such a request waits for its turn.
+const APPENDS_WAIT_MAX: Duration = Duration::from_secs(30);
 /// The maximum number of threads that decompress and encode records.
 const DECODERS_MAX: usize = 2;
 
@@ -27,6 +33,7 @@ const DECODERS_MAX: usize = 2;
 pub(crate) struct Memory {
     whole: Pool,
     readers: Pool,
+    spread_appends: Arc<Budget>,
     /// The slots for decoding outside the async threads.
     decoders: Arc<Semaphore>,
     /// Numbers users by their names. It is random, so that nobody can choose a name that shares another user's memory.
@@ -55,6 +62,7 @@ impl Memory {
         Self {
             whole: Pool::new(bytes, UPLOAD_OVERDRAFTS),
             readers: Pool::new(bytes / 2, 1),
+            spread_appends: Budget::new(SPREAD_APPENDS_MAX),
             decoders: Arc::new(Semaphore::new(DECODERS_MAX)),
             user_numbers: RandomState::new(),
         }
@@ -71,8 +79,26 @@ impl Memory {
         ReadersBudget { whole: self.whole.of(origin), part: self.readers.of(origin), decoders: self.decoders.clone() }
     }
 
+    /// Returns the same for the appends of requests that span several partitions.
+    pub(crate) fn for_appends(&self, login: Option<&LoginName>, visitor: &Visitor) -> AppendBudget {
+        AppendBudget(self.spread_appends.of(self.origin(login, visitor)))
+    }
+
     fn origin(&self, login: Option<&LoginName>, visitor: &Visitor) -> Origin {
         login.map_or(visitor.from.into(), |login| Origin::User(self.user_numbers.hash_one(&login.user)))
+    }
+}
+
+/// A limit on the concurrent appends of one user or address.
+#[derive(Clone, Debug)]
+pub(crate) struct AppendBudget(ClientBudget);
+
+impl AppendBudget {
+    /// Waits until a request may append to this many partitions.
+    pub(crate) async fn claim(&self, partitions: usize) -> Result<Claim, Problem> {
+        timeout(APPENDS_WAIT_MAX, self.0.claim(partitions.min(APPENDS_PER_REQUEST_MAX))).await.map_err(|_| {
+            Problem::overloaded("too many requests append to several partitions: retry, or send fewer at once")
+        })
     }
 }
 

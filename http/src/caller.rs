@@ -10,7 +10,7 @@ use quorate::{Client, LoginName};
 
 use crate::{
     Shared,
-    budget::{ByteBudget, ReadersBudget},
+    budget::{AppendBudget, ByteBudget, ReadersBudget},
     credentials::credentials,
     host::{Host, LoginRefused, Visitor},
     problem::Problem,
@@ -30,6 +30,8 @@ pub(crate) struct Caller {
     pub(crate) bytes: ByteBudget,
     /// The memory for this user's responses with records.
     pub(crate) read_bytes: ReadersBudget,
+    /// The limit on this user's appends to several partitions.
+    pub(crate) appends: AppendBudget,
     /// The node.
     pub(crate) host: Arc<dyn Host>,
     /// The connection.
@@ -55,7 +57,8 @@ impl FromRequestParts<Shared> for Caller {
         let bytes = shared.memory.for_bodies(login.as_ref(), &visitor);
         parts.extensions.insert(bytes.clone());
         let read_bytes = shared.memory.for_readers(login.as_ref(), &visitor);
-        Ok(Self { login, client, bytes, read_bytes, host: shared.host.clone(), visitor, page })
+        let appends = shared.memory.for_appends(login.as_ref(), &visitor);
+        Ok(Self { login, client, bytes, read_bytes, appends, host: shared.host.clone(), visitor, page })
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
 use quorate::{Client, Name, NodeId, NodeState, PartitionInfo, Record, TopicName};
 use quorate_chaos_tests::{
     harness::{
@@ -9,7 +10,11 @@ use quorate_chaos_tests::{
     },
     proxy::{CLIENTS, Link, Rule},
 };
-use tokio::time::sleep;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+    time::{sleep, timeout},
+};
 
 use crate::{WITHIN, is_real_time, wait_for_state};
 
@@ -124,4 +129,25 @@ async fn a_client_finds_distant_leaders_when_its_near_node_is_cut_off() {
     let cut = [2, 3].map(|to| Link { from: 1, to }).into_iter().flat_map(|link| [link, link.reversed()]);
     cluster.links.install(2, cut.map(|link| (link, Rule::Drop)).collect());
     assert_eq!(append().await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_http_client_reads_many_partitions_before_its_timeout() {
+    if is_real_time() {
+        return;
+    }
+    const PARTITIONS: u32 = 48;
+    let (cluster, client) = distant_cluster().await;
+    let topic = cluster.create_topic(&client, "orders", PARTITIONS).await;
+    let append =
+        |index| client.append(&topic).partition(index).records(["one", "two"].map(|value| Record::new(value, 0)));
+    join_all((0..PARTITIONS).map(async |index| append(index).await.unwrap())).await;
+    for (query, count) in [("limit=1000", 2 * PARTITIONS), ("limit=49", 49), ("from=-5", 5)] {
+        let mut stream = TcpStream::connect(cluster.nodes[0].http_address().unwrap()).await.unwrap();
+        let request = format!("GET /v1/topics/orders/records?{query} HTTP/1.0\r\nHost: localhost\r\n\r\n");
+        stream.write_all(request.as_bytes()).await.unwrap();
+        let mut response = String::new();
+        timeout(TIMEOUT, stream.read_to_string(&mut response)).await.unwrap().unwrap();
+        assert_eq!(response.matches("\"offset\"").count(), count as usize, "{response}");
+    }
 }

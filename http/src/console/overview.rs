@@ -107,7 +107,9 @@ fn verdict(info: &ClusterInfo, conditions: Vec<Condition>, since: &[Option<i64>]
             @if info.leaderless_partition_count > 0 || info.nodes.iter().any(|node| node.failed_replica_count > 0) {
                 p { a href="/console/damage" { "Show affected partitions" } }
             }
-            @for note in health.notes() { p.muted { (text(&note)) } }
+            @for (condition, note) in health.conditions.iter().filter(|condition| !condition.unhealthy).zip(health.notes()) {
+                p class=(if condition.kind == "overloaded" { "note" } else { "muted" }) { (text(&note)) }
+            }
         }
     }
 }

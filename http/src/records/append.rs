@@ -185,7 +185,7 @@ pub(super) async fn handle(
         return append_to_key(target, records.into_iter().map(|parsed| parsed.record).collect(), warning).await;
     }
     let parts_help = do_parts_help(&records);
-    let appended = match distribute(&caller.client, &found, &options, records).await {
+    let appended = match distribute(&caller, &found, &options, records).await {
         Ok(appended) => appended,
         // A record is a few bytes larger in a batch than in the request body.
         Err(problem) if parts_help => return Err(upload.advise(&found, problem).await),

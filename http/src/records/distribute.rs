@@ -1,9 +1,9 @@
 //! Routing of a request's records to their partitions, and the appends to them.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use axum::http::StatusCode;
-use futures::future::join_all;
+use futures::{StreamExt, stream};
 use quorate::{
     Append, Appended, Client, Error, ErrorCode, OffsetQuery, PartitionIndex, Record, TopicInfo, TopicName,
     partition_of_key,
@@ -11,7 +11,11 @@ use quorate::{
 use serde::Serialize;
 
 use super::{decode::Parsed, expected_end::ExpectedEnd};
-use crate::problem::{Effect, Partitions, Problem};
+use crate::{
+    budget::APPENDS_PER_REQUEST_MAX,
+    caller::Caller,
+    problem::{Effect, Partitions, Problem},
+};
 
 /// The maximum number of attempts to find the partition at one of the end offsets that a condition allows.
 const ATTEMPTS_MAX: usize = 8;
@@ -50,11 +54,12 @@ impl From<Appended> for Part {
 
 /// Appends records to their partitions.
 pub(super) async fn distribute(
-    client: &Client,
+    caller: &Caller,
     found: &TopicInfo,
     options: &AppendOptions,
     records: Vec<Parsed>,
 ) -> Result<Vec<Part>, Problem> {
+    let client = &caller.client;
     let (topic, count) = (&found.name, found.config.partitions);
     let is_free = |record: &Parsed| record.partition.is_none() && record.record.key.is_none();
     if options.partition.is_some() || records.iter().all(is_free) {
@@ -87,11 +92,15 @@ pub(super) async fn distribute(
         }
         return Ok(vec![append_to(client, topic, options, Some(index), records).await?]);
     }
+    let known = Arc::new(found.clone());
     let appends: Vec<_> = parts
         .into_iter()
-        .map(|(index, records)| (index, prepare(client, topic, options, Some(index), records)))
+        .map(|(index, records)| {
+            (index, prepare(client, topic, options, Some(index), records).known_topic(known.clone()))
+        })
         .collect();
     // An invalid record must fail the request before any partition is written. A single append validates itself.
+    let mut _turn = None;
     if appends.len() > 1 {
         let topic_options = client.topic_options(found).await?;
         if let Some(index) = keyless.filter(|_| topic_options.is_compacted()) {
@@ -101,10 +110,12 @@ pub(super) async fn distribute(
             )));
         }
         appends.iter().try_for_each(|(_, append)| append.check_for(&topic_options))?;
+        _turn = Some(caller.appends.claim(appends.len()).await?);
     }
     let sent = appends.into_iter().map(async |(index, append)| (index, send(client, topic, Some(index), append).await));
     let (mut appended, mut failed, mut partitions) = (Vec::new(), None, Partitions::default());
-    for (index, part) in join_all(sent).await {
+    let mut sent = stream::iter(Vec::from_iter(sent)).buffered(APPENDS_PER_REQUEST_MAX);
+    while let Some((index, part)) = sent.next().await {
         match part {
             Ok(part) => {
                 partitions.appended.push(index);

@@ -1,9 +1,13 @@
 //! Collection of one page of records, shared fairly among partitions.
 
-use std::collections::VecDeque;
+use std::{
+    collections::{HashMap, VecDeque},
+    time::Duration,
+};
 
 use bytes::Bytes;
-use quorate::{Isolation, TopicInfo};
+use futures::future::join_all;
+use quorate::{Isolation, PartitionIndex, TopicInfo};
 use tokio::time::timeout;
 
 use super::{
@@ -26,6 +30,11 @@ const READ_BYTES_MAX: usize = 1 << 20;
 const PART_BYTES_MAX: usize = 1 << 20;
 /// A guess, so that few records need only a short read.
 const RECORD_BYTES: usize = 256;
+/// If the host extends timeouts by more than this, other nodes are too far away to read one partition after another.
+const FAR: Duration = Duration::from_millis(60);
+/// The number of partitions that are then read at once, and the maximum encoded size of each such read.
+const AHEAD_MAX: usize = 64;
+const AHEAD_BYTES_MAX: usize = 64 << 10;
 
 /// Records and the cursor after them.
 #[derive(Debug)]
@@ -57,6 +66,8 @@ pub(super) async fn gather(
     let mut timeouts = 0;
     let mut expected = 0;
     let with_short_timeout = caller.read_bytes.with_short_timeout();
+    let is_far = caller.host.extended(Duration::ZERO) > FAR;
+    let mut ahead = HashMap::new();
     while records > 0
         && text > 0
         && let Some(partition) = partitions.pop_front()
@@ -70,7 +81,22 @@ pub(super) async fn gather(
         let size = Size { text_bytes: text.min(PART_BYTES_MAX), records: wanted };
         let budget = if parts.is_empty() { &caller.read_bytes } else { &with_short_timeout };
         let fetch = Fetch { budget, client, topic, partition, from, isolation, key, bytes, timeout: None };
-        let reading = read(fetch, size, &mut expected);
+        if is_far && timeouts == 0 && !partitions.is_empty() && !ahead.contains_key(&partition) {
+            let unread = [&partition].into_iter().chain(&partitions).filter(|other| !ahead.contains_key(*other));
+            let fetches = unread.take(AHEAD_MAX).map(|&partition| {
+                let from = next.get(partition).unwrap_or_default();
+                Fetch { budget: &with_short_timeout, partition, from, bytes: bytes.min(AHEAD_BYTES_MAX), ..fetch }
+            });
+            let found = read_ahead(fetches.collect(), wanted, within).await;
+            ahead.extend(found);
+        }
+        let reading = async {
+            match ahead.remove(&partition).flatten() {
+                Some((lines, end)) if lines.len() > wanted => Ok(Found::Records(lines.part(lines.first, wanted), end)),
+                Some((lines, end)) => Ok(Found::Records(lines, end)),
+                None => read(fetch, size, &mut expected).await,
+            }
+        };
         let has_no_timeout = parts.is_empty() && (partitions.is_empty() || late.contains(&partition) || timeouts > 1);
         let Ok(found) = (if has_no_timeout { Ok(reading.await) } else { timeout(within, reading).await }) else {
             timeouts += 1;
@@ -105,4 +131,20 @@ pub(super) async fn gather(
         }
     }
     Ok(Ok(Page { parts, next }))
+}
+
+/// Reads partitions concurrently, and returns the records and the end of each. Any other outcome is left to a read in turn.
+async fn read_ahead(
+    fetches: Vec<Fetch<'_>>,
+    records: usize,
+    within: Duration,
+) -> Vec<(PartitionIndex, Option<(Lines, u64)>)> {
+    let size = Size { text_bytes: AHEAD_BYTES_MAX, records };
+    let reads = fetches.into_iter().map(|fetch| async move {
+        match timeout(within, read(fetch, size, &mut 0)).await {
+            Ok(Ok(Found::Records(lines, end))) => (fetch.partition, Some((lines, end))),
+            _ => (fetch.partition, None),
+        }
+    });
+    join_all(reads).await
 }

@@ -14,7 +14,7 @@ use super::{
 use crate::{budget::ReadersBudget, problem::Problem};
 
 /// The number of partitions whose offsets are queried concurrently.
-const ASKED_AT_ONCE: usize = 16;
+const ASKED_AT_ONCE: usize = 64;
 
 /// A start position.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use crate::budget::{ReadersBudget, ReadersClaim};
 #[derive(Debug)]
 pub(crate) enum Lookup {
     /// The record, and the reservation for its memory.
-    Record(Record, ReadersClaim),
+    Record(Record, Box<ReadersClaim>),
     /// Compaction or transactions have left a gap from this offset up to `next_offset`.
     Removed { next_offset: u64 },
     /// The partition ends at this offset, or an open transaction holds it back.
@@ -28,7 +28,7 @@ pub(crate) async fn lookup(
     let fetch = Fetch { budget, client, topic, partition, from: offset, isolation, key: None, bytes: 1, timeout: None };
     match fetch.run(FirstRecord(None), RECORD_BYTES_MAX).await {
         Ok(Fetched { decoded, next_offset, .. }) => Ok(match decoded.sink.0 {
-            Some((found, record)) if found == offset => Lookup::Record(record, decoded.claim),
+            Some((found, record)) if found == offset => Lookup::Record(record, Box::new(decoded.claim)),
             Some((next_offset, _)) => Lookup::Removed { next_offset },
             None if next_offset > offset => Lookup::Removed { next_offset },
             None => Lookup::End,

@@ -2,7 +2,10 @@
 
 use std::{
     pin::Pin,
-    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::{Duration, Instant, SystemTime},
 };
 
@@ -43,6 +46,8 @@ use crate::{
 pub struct Append {
     client: Client,
     topic: TopicName,
+    /// The description that saves a lookup.
+    known_topic: Option<Arc<TopicInfo>>,
     records: Vec<Record>,
     partition: Option<PartitionIndex>,
     expected_end_offset: Option<u64>,
@@ -77,6 +82,7 @@ impl Append {
         Self {
             client,
             topic,
+            known_topic: None,
             records,
             partition,
             expected_end_offset,
@@ -107,6 +113,13 @@ impl Append {
     /// may happen after that.
     pub fn partition(mut self, partition: PartitionIndex) -> Self {
         self.partition = Some(partition);
+        self
+    }
+
+    /// Uses this description of the topic instead of looking it up, which is worthwhile for appends to many partitions. If
+    /// that topic has been deleted since, the append fails. The description of a topic with another name is ignored.
+    pub fn known_topic(mut self, topic: Arc<TopicInfo>) -> Self {
+        self.known_topic = Some(topic).filter(|topic| topic.name == self.topic);
         self
     }
 
@@ -208,6 +221,9 @@ impl Append {
         };
         if self.idempotency_key.as_ref().is_some_and(Vec::is_empty) {
             return Err(self.invalid("the idempotency key is empty: use a value that uniquely identifies this append"));
+        }
+        if let Some(topic) = &self.known_topic {
+            return self.send_to(topic, batch, deadline).await;
         }
         if self.key.is_none() {
             return self.send_to(&self.client.topic(&self.topic).await?, batch, deadline).await;
@@ -434,56 +450,4 @@ fn left_until(deadline: Instant) -> Duration {
 }
 
 #[cfg(test)]
-#[expect(clippy::unwrap_used, reason = "tests")]
-mod tests {
-    use std::sync::{
-        Arc, OnceLock,
-        atomic::{AtomicU64, Ordering::Relaxed},
-    };
-
-    use quorate_cluster_config::ProducerId;
-    use quorate_protocol::{QuorateApiRequest, QuorateApiResponse};
-
-    use super::*;
-    use crate::{connector::Connector, test_node};
-
-    #[tokio::test]
-    async fn a_node_of_an_older_build_would_take_a_key_for_a_producer_and_gets_none() {
-        let address = Arc::new(OnceLock::new());
-        let own = address.clone();
-        let started = test_node::start(KEYS_SINCE - 1, 8, move |request| match request {
-            QuorateApiRequest::Topics { .. } => QuorateApiResponse::Topics(Ok(test_node::topics(own.get().unwrap()))),
-            request => panic!("{request:?}"),
-        });
-        address.set(started.clone()).unwrap();
-        let client = Client::new(vec![started], Duration::from_secs(5), Connector::default());
-        let append = client.append(&"orders".parse().unwrap()).records([Record::new("paid", 0)]);
-        let error = append.idempotency_key("invoice-42").await.unwrap_err();
-        assert_eq!((error.code(), error.has_no_side_effects()), (Some(ErrorCode::NotUpgraded), true), "{error}");
-    }
-
-    #[tokio::test]
-    async fn a_producer_that_is_ahead_of_its_partition_is_replaced() {
-        let (ids, batches) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
-        let address = Arc::new(OnceLock::new());
-        let (own, given) = (address.clone(), ids.clone());
-        let started = test_node::start(KEYS_SINCE, 8, move |request| match request {
-            QuorateApiRequest::Topics { .. } => QuorateApiResponse::Topics(Ok(test_node::topics(own.get().unwrap()))),
-            QuorateApiRequest::AllocateProducerId {} => {
-                QuorateApiResponse::AllocateProducerId(Ok(ProducerId(given.fetch_add(1, Relaxed))))
-            }
-            // A recovery has lost the first batch.
-            QuorateApiRequest::Produce { .. } => QuorateApiResponse::Produce(match batches.fetch_add(1, Relaxed) {
-                1 => Err(ApiError::new(ErrorCode::OutOfOrderSequence, "expected 0")),
-                _ => Ok(ProduceResponse { base_offset: 0, leader_epoch: 1, duplicate: false }),
-            }),
-            request => panic!("{request:?}"),
-        });
-        address.set(started.clone()).unwrap();
-        let client = Client::new(vec![started], Duration::from_secs(5), Connector::default());
-        for _ in 0..2 {
-            client.append(&"orders".parse().unwrap()).records([Record::new("paid", 0)]).await.unwrap();
-        }
-        assert_eq!(ids.load(Relaxed), 2);
-    }
-}
+mod tests;

@@ -8,7 +8,7 @@ use std::{
     ops::Range,
 };
 
-use futures::{StreamExt, stream};
+use futures::{StreamExt, future::try_join_all, stream};
 use quorate::{Client, PartitionIndex, TopicInfo};
 
 use crate::transactions::may_have_transactions;
@@ -17,6 +17,8 @@ use crate::transactions::may_have_transactions;
 const GROWTH: u64 = 16;
 /// The maximum number of concurrent requests for the state of compaction.
 const PARTITIONS_ASKED_MAX: usize = 64;
+/// The maximum number of partitions that are read at once.
+const PARTITIONS_READ_MAX: usize = 16;
 
 /// The offsets and timestamps of consecutive records.
 pub type Stamps = VecDeque<(u64, i64)>;
@@ -64,16 +66,20 @@ pub async fn newest_records<E, F: Future<Output = Result<(Stamps, u64), E>>>(
         return without_gaps().await;
     }
     let (mut tails, mut allowed) = (BTreeMap::new(), counted_max);
-    for (partition, offsets) in retained.clone() {
-        let stamps = tail(partition, offsets.clone(), count.min(allowed + 1)).await.map_err(NewestError::Read)?;
-        has_gaps |= stamps.front().map_or(offsets.start, |stamp| stamp.0) + (stamps.len() as u64) < offsets.end;
-        allowed = match allowed.checked_sub(stamps.len() as u64) {
-            Some(allowed) => allowed,
-            None if has_gaps => return Err(NewestError::TooManyWithGaps),
-            // The limit must not apply to topics without transactions.
-            None => return without_gaps().await,
-        };
-        tails.insert(partition, (stamps, offsets.end));
+    // Together, concurrent reads stay within the limit.
+    for some in retained.chunks(PARTITIONS_READ_MAX.min((counted_max / count.max(1)).max(1) as usize)) {
+        let reads = some.iter().map(|(partition, offsets)| tail(*partition, offsets.clone(), count.min(allowed + 1)));
+        let found = try_join_all(Vec::from_iter(reads)).await.map_err(NewestError::Read)?;
+        for ((partition, offsets), stamps) in some.iter().zip(found) {
+            has_gaps |= stamps.front().map_or(offsets.start, |stamp| stamp.0) + (stamps.len() as u64) < offsets.end;
+            allowed = match allowed.checked_sub(stamps.len() as u64) {
+                Some(allowed) => allowed,
+                None if has_gaps => return Err(NewestError::TooManyWithGaps),
+                // The limit must not apply to topics without transactions.
+                None => return without_gaps().await,
+            };
+            tails.insert(*partition, (stamps, offsets.end));
+        }
     }
     // The records are selected by their indexes, which have no gaps.
     let indexes = tails.iter().map(|(partition, (stamps, _))| (*partition, 0..stamps.len() as u64)).collect();
@@ -153,13 +159,15 @@ async fn newest_offsets<E, F: Future<Output = Result<Vec<i64>, E>>>(
         return Err(NewestError::TooMany);
     }
     let mut newest: Vec<(i64, usize)> = Vec::new();
-    for (index, (partition, tail)) in tails.clone().into_iter().enumerate() {
-        let times = read_times(partition, tail).await.map_err(NewestError::Read)?;
-        // A record is selected only with all that follow it, so it ranks no higher than they do.
-        let mut rank = i64::MAX;
-        for time in times.into_iter().rev() {
-            rank = rank.min(time);
-            newest.push((rank, index));
+    for (first, some) in (0..).step_by(PARTITIONS_READ_MAX).zip(tails.chunks(PARTITIONS_READ_MAX)) {
+        let reads = Vec::from_iter(some.iter().map(|(partition, tail)| read_times(*partition, tail.clone())));
+        for (index, times) in (first..).zip(try_join_all(reads).await.map_err(NewestError::Read)?) {
+            // A record is selected only with all that follow it, so it ranks no higher than they do.
+            let mut rank = i64::MAX;
+            for time in times.into_iter().rev() {
+                rank = rank.min(time);
+                newest.push((rank, index));
+            }
         }
         newest.sort_by(|left, right| right.cmp(left));
         newest.truncate(count as usize);

@@ -50,7 +50,7 @@ pub(super) async fn show(
     let page = async {
         let topic = caller.client.topic(&named(&topic)?).await?;
         let (record, claim) = match find(&caller, &topic, partition, offset).await? {
-            Lookup::Record(record, claim) => (record, claim),
+            Lookup::Record(record, claim) => (record, *claim),
             // The links to adjacent records lead across a gap.
             Lookup::Removed { next_offset } => {
                 let nearest = match fields.get("seek") {
