@@ -1,6 +1,6 @@
 # The benchmarks, which docs/benchmarks.md describes. Included by the Makefile.
 
-.PHONY: bench bench-builds bench-sweep bench-kafka bench-compaction bench-transactions bench-keys bench-jobs bench-archive bench-http bench-engine
+.PHONY: bench bench-builds bench-sweep bench-overload bench-kafka bench-compaction bench-transactions bench-keys bench-jobs bench-archive bench-http bench-engine
 
 bench: optimized
 	@scripts/bench.sh "$(OPTIMIZED)"
@@ -10,6 +10,9 @@ bench-builds: optimized
 
 bench-sweep: optimized
 	@scripts/bench-sweep.py "$(OPTIMIZED)" $(if $(BASELINE),"$(BASELINE)") kafka
+
+bench-overload: optimized
+	@scripts/bench-overload.py Quorate="$(OPTIMIZED)" $(if $(BASELINE),baseline="$(BASELINE)")
 
 bench-kafka: optimized
 	@scripts/bench-kafka.py "$(OPTIMIZED)"

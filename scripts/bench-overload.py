@@ -1,0 +1,83 @@
+#!/usr/bin/env python3
+"""Measures the throughput and a quiet client's latency while the offered load rises beyond the capacity: docs/benchmarks.md.
+
+    scripts/bench-overload.py [NAME=]BIN_DIR...
+
+In the environment:
+    RATES           the offered loads, in records per second [1000 2000 5000 10000 20000 40000]
+    RUN_SECONDS=8   the time for which each is offered
+    PLOT            an SVG file; needs gnuplot [none]
+    BENCH_DIR       a directory on the disk to measure [the system's temporary directory]
+"""
+
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from pathlib import Path
+
+from archive_tools import Cluster, Failed, run
+
+RATES = [int(rate) for rate in os.environ.get("RATES", "1000 2000 5000 10000 20000 40000").split()]
+SECONDS = int(os.environ.get("RUN_SECONDS", "8"))
+PRODUCERS, PARTITIONS, QUIET_RATE = 40, 1000, 20
+# The quiet client measures once the producers have started and the queues have filled.
+QUIET_WARM_UP_SECONDS = 3
+
+
+def measure(cluster: Cluster, rate: int) -> str:
+    """Returns a row of the table. Each producer is a process, with its own connections."""
+    busy = f"--topic busy --producers 1 --size 200 --batch-size 1 --rate {max(1, rate // PRODUCERS)} --warm-up 0s --seconds {SECONDS}"
+    seconds = max(1, SECONDS - QUIET_WARM_UP_SECONDS)
+    quiet = f"--topic quiet --rate {QUIET_RATE} --warm-up {QUIET_WARM_UP_SECONDS}s --seconds {seconds}"
+    with ThreadPoolExecutor(PRODUCERS + 1) as pool:
+        beside, *producers = pool.map(cluster.call, [f"bench latency {flags}" for flags in [quiet, *[busy] * PRODUCERS]])
+    throughput = sum(producer["messages_per_s"] for producer in producers)
+    return f"{rate:9} {throughput:14.0f} {beside['ack_ms']['p50']:12.1f} {beside['ack_ms']['p99']:12.1f}"
+
+
+def trace(name: str, programs: Path) -> list[str]:
+    with ExitStack() as stack:
+        work = stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-overload-", dir=os.environ.get("BENCH_DIR")))
+        cluster = Cluster(programs, Path(work, "cluster"), stack)
+        cluster.call(f"topic create busy --partitions {PARTITIONS} --timeout 120s")
+        cluster.call("topic create quiet")
+        # The first appends to a partition create its producers and its replication sessions.
+        measure(cluster, min(RATES))
+        rows = []
+        for rate in RATES:
+            rows.append(measure(cluster, rate))
+            print(rows[-1], name, flush=True)
+        return rows
+
+
+def plot(curves: dict[str, list[str]], file: Path) -> None:
+    blocks = "\n\n\n".join("\n".join(rows) for rows in curves.values())
+    data = f'names = "{" ".join(curves)}"\n$points << END\n{blocks}\nEND\n'
+    file.write_text(run("gnuplot", input=data + Path(__file__).with_name("sweep").joinpath("overload.gnuplot").read_text()))
+
+
+def main() -> None:
+    builds = {build.partition("=")[0]: Path(build.split("=", 1)[-1]).resolve() for build in sys.argv[1:]}
+    if not builds or not all((programs / "quorate").is_file() for programs in builds.values()):
+        sys.exit(__doc__)
+    if "PLOT" in os.environ and not shutil.which("gnuplot"):
+        sys.exit("bench-overload: PLOT needs gnuplot, which is not installed: apt-get install gnuplot-nox")
+    # A signal ends the script by an exception, so that the nodes are stopped.
+    for code in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(code, lambda code, _: sys.exit(128 + code))
+    print("OFFERED/S ACKNOWLEDGED/S QUIET P50 MS QUIET P99 MS BUILD")
+    try:
+        curves = {name: trace(name, programs) for name, programs in builds.items()}
+        if "PLOT" in os.environ:
+            plot(curves, Path(os.environ["PLOT"]))
+    except (Failed, OSError, subprocess.TimeoutExpired) as failed:
+        sys.exit(f"bench-overload: {failed}")
+
+
+if __name__ == "__main__":
+    main()
