@@ -83,8 +83,8 @@ enum Way {
     Proxies(u16, u16),
     /// A network namespace behind the router.
     Namespace(netns::Namespace),
-    /// The network in memory.
-    Memory,
+    /// Its own ports, on loopback or in memory.
+    Direct,
 }
 
 impl Endpoint {
@@ -92,7 +92,7 @@ impl Endpoint {
     fn peer_address(&self) -> String {
         match self.way {
             Way::Proxies(port, _) => format!("127.0.0.1:{port}"),
-            Way::Memory => format!("127.0.0.1:{}", self.peer),
+            Way::Direct => format!("127.0.0.1:{}", self.peer),
             Way::Namespace(endpoint) => format!("{}:{}", endpoint.address(), self.peer),
         }
     }
@@ -120,6 +120,8 @@ pub(super) fn partitions() -> impl Iterator<Item = PartitionKey> {
 /// The network between nodes and their clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Network {
+    /// No proxies, and so no network faults. The nodes do not depend on the CPU time of this process.
+    Loopback,
     /// A proxy in front of every node for its peers. Clients reach the node directly.
     PeerProxies,
     /// Two proxies in front of every node: one for its peers, one for clients.
@@ -214,7 +216,7 @@ impl ChaosCluster {
                 router.put(number, at);
                 router.follow(&self.links)?;
             }
-            (Way::Memory, _) => {}
+            (Way::Direct, _) => {}
             (Way::Namespace(_), None) => return Err("there is no router".to_owned()),
             (Way::Proxies(for_peers, for_clients), _) => {
                 self.listen(for_peers, Dialers::Nodes, number, endpoint.peer).await?;
@@ -235,7 +237,7 @@ impl ChaosCluster {
             return (0..count).map(|_| router.add().map(endpoint)).collect();
         }
         let way = |ports: &[u16]| match self.shape.network {
-            Network::Memory => Way::Memory,
+            Network::Loopback | Network::Memory => Way::Direct,
             _ => Way::Proxies(ports[2], ports[3]),
         };
         let endpoint = |ports: &[u16]| Endpoint { client: ports[0], peer: ports[1], way: way(ports) };

@@ -94,7 +94,7 @@ pub async fn floods(kinds: &[FloodKind], options: FloodOptions, directory: &Path
     allow(options.clients)?;
     let shape = Shape {
         kind: NodeKind::Shipped,
-        network: Network::PeerProxies,
+        network: Network::Loopback,
         segment_bytes: SEGMENT_BYTES,
         settings: Vec::new(),
     };
