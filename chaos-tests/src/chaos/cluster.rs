@@ -430,11 +430,13 @@ impl ChaosCluster {
     }
 
     /// Describes the first error in the log of each node, apart from those about the archive, whose store has faults of its own.
+    /// A fault may also restart a node that has just been removed, which must refuse to start.
     pub(super) fn logged_errors(&self) -> impl Iterator<Item = String> {
+        const EXPECTED: [&str; 2] = ["ERROR quorate_node_broker::archive::", ", was removed from cluster "];
         (1..).zip(&self.nodes).filter_map(|(number, node)| {
             let log = node.log();
             let mut errors = log.lines().filter(|line| line.split_whitespace().nth(1) == Some("ERROR"));
-            let line = errors.find(|line| !line.contains("ERROR quorate_node_broker::archive::"))?;
+            let line = errors.find(|line| !EXPECTED.iter().any(|expected| line.contains(expected)))?;
             Some(format!("node {number} has logged an error without a cause: {line}"))
         })
     }
