@@ -10,6 +10,7 @@ In the environment:
     BENCH_DIR       a directory on the disk to measure [the system's temporary directory]
 """
 
+import json
 import os
 import shutil
 import signal
@@ -34,9 +35,12 @@ def measure(cluster: Cluster, rate: int) -> str:
     busy = f"--topic busy --producers 1 --size 200 --batch-size 1 --rate {max(1, rate // PRODUCERS)} --warm-up 0s --seconds {SECONDS}"
     seconds = max(1, SECONDS - QUIET_WARM_UP_SECONDS)
     quiet = f"--topic quiet --rate {QUIET_RATE} --warm-up {QUIET_WARM_UP_SECONDS}s --seconds {seconds}"
-    with ThreadPoolExecutor(PRODUCERS + 1) as pool:
-        beside, *producers = pool.map(cluster.call, [f"bench latency {flags}" for flags in [quiet, *[busy] * PRODUCERS]])
-    throughput = sum(producer["messages_per_s"] for producer in producers)
+    # At the same priority, the producers would leave the nodes an eighth of the CPU time.
+    command = ["nice", cluster.nodes.quorate, "bench", "latency", *busy.split(), "--output", "json"]
+    with ThreadPoolExecutor(PRODUCERS) as pool:
+        producers = [pool.submit(run, *command, env=cluster.nodes.environment) for _ in range(PRODUCERS)]
+        beside = cluster.call(f"bench latency {quiet}")
+    throughput = sum(json.loads(producer.result())["messages_per_s"] for producer in producers)
     return f"{rate:9} {throughput:14.0f} {beside['ack_ms']['p50']:12.1f} {beside['ack_ms']['p99']:12.1f}"
 
 
