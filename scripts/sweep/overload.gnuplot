@@ -13,7 +13,8 @@ set yrange [0:*]
 plot for [at = 1:words(names)] $points index at - 1 using ($1 / 1000):($2 / 1000) with linespoints \
     linewidth 2 pointtype 3 + 2 * at pointsize 0.6 linecolor rgb color(at) title word(names, at) noenhanced
 set ylabel "latency of a quiet client, ms"
-set yrange [*:*]
+set yrange [1:*]
+set key right bottom
 set logscale y
 plot for [at = 1:words(names)] for [column = 3:4] $points index at - 1 using ($1 / 1000):column with linespoints \
     linewidth 2 dashtype column - 2 pointtype 3 + 2 * at pointsize 0.6 linecolor rgb color(at) \
