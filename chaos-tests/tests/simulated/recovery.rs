@@ -36,6 +36,26 @@ async fn recover(client: &Client, topic: &TopicName) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_retry_that_overlaps_with_its_recovery_also_succeeds() {
+    if crate::is_real_time() {
+        return;
+    }
+    let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
+    let client = cluster.client().await;
+    let topic = create(&client, "twice", 2).await;
+    Writers::run(&cluster, &topic, 0, 2, PARTITIONS).await;
+    cluster.nodes[2].kill_9();
+    wait_for_state(&client, 3, NodeState::Down).await;
+    let outlooks = without_majority(&client, &topic).await;
+    for outlook in &outlooks {
+        let attempt = || client.recover_partition(&topic, outlook.partition, &outlook.survivors[0]);
+        tokio::try_join!(attempt(), attempt()).unwrap();
+    }
+    assert!(!outlooks.is_empty());
+    assert_eq!(client.topic(&topic).await.unwrap().recoveries.len(), outlooks.len());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn partitions_without_a_majority_go_on_from_what_is_left() {
     if crate::is_real_time() {
         return;

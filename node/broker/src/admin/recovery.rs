@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_cluster_config::{PartitionId, TopicId};
+use quorate_cluster_config::{PartitionId, TopicId, limits};
 use quorate_node_cluster::{
     Member,
     recovery::{self, Outlook},
@@ -44,19 +44,36 @@ pub async fn recover(
     request: RecoverRequest,
     deadline: Instant,
 ) -> Result<u64, ApiError> {
-    let RecoverRequest { topic, partition: index, survivor, log_end_offset } = request;
-    let partition = PartitionId { topic, index };
-    let state = member.metadata.state();
-    // An earlier attempt succeeded, but its response was lost.
-    let is_decided = |row: &&quorate_metadata::RecoveryRow| {
-        (row.decided.partition, row.decided.survivor, row.decided.log_end_offset)
-            == (partition, survivor, log_end_offset)
-    };
-    if let Some(row) = state.recoveries().find(is_decided) {
-        return Ok(row.index);
+    if let Some(index) = decided_at(member, &request) {
+        return Ok(index);
     }
-    let name = state.topic(topic).map_or_else(|| topic.to_string(), |row| row.name.to_string());
-    let command = recovery::recover(member, partition, survivor, log_end_offset).await;
+    let decided = decide(member, access, &request, deadline).await;
+    if decided.as_ref().is_err_and(|error| !error.is_retryable()) {
+        // An earlier attempt may have succeeded meanwhile, or this node may not have applied it yet.
+        member.refresh_metadata(limits::METADATA_WAIT_MAX).await;
+    }
+    decided.or_else(|error| decided_at(member, &request).ok_or(error))
+}
+
+/// Returns the metadata index at which an earlier attempt of this request succeeded.
+fn decided_at(member: &Member, request: &RecoverRequest) -> Option<u64> {
+    let partition = PartitionId { topic: request.topic, index: request.partition };
+    let state = member.metadata.state();
+    let mut of_partition = state.recoveries().filter(|row| row.decided.partition == partition);
+    of_partition
+        .find(|row| row.decided.survivor == request.survivor && row.decided.log_end_offset == request.log_end_offset)
+        .map(|row| row.index)
+}
+
+async fn decide(
+    member: &Arc<Member>,
+    access: &Access,
+    request: &RecoverRequest,
+    deadline: Instant,
+) -> Result<u64, ApiError> {
+    let RecoverRequest { topic, partition: index, survivor, log_end_offset } = *request;
+    let name = member.metadata.state().topic(topic).map_or_else(|| topic.to_string(), |row| row.name.to_string());
+    let command = recovery::recover(member, PartitionId { topic, index }, survivor, log_end_offset).await;
     let command = command.map_err(|error| access.audit_failure("topic.recover", format!("topic:{name}"), error))?;
     Ok(execute(member, access, command, deadline).await?.1)
 }
