@@ -16,13 +16,12 @@ use super::{
     Load,
     congestion::{DiskLoad, Resource, congested},
     overload::{Overload, OverloadDetector, PERIOD},
-    window::{self, Conditions, WINDOW_INITIAL, WINDOW_MIN},
+    window::{self, Conditions, SAMPLE_TIME, WINDOW_INITIAL, WINDOW_MIN},
 };
 use crate::quotas::Usage;
 
-/// A sample lasts for this many timers, each of this length.
+/// The number of consecutive timers of a sample.
 const PROBES: u32 = 4;
-const PROBE_INTERVAL: Duration = Duration::from_millis(10);
 /// The time after a congestion for which the window grows slowly, and after which an idle node resets it.
 const CAUTION: Duration = Duration::from_secs(1);
 /// The consecutive syncs for which an append waits: the one in progress, and its own.
@@ -49,6 +48,7 @@ pub(crate) async fn control_load(member: Arc<Member>, load: Arc<Load>, usage: Ar
         let round_trip =
             if resource == Some(Resource::Peers) { member.delays.farthest() } else { member.delays.distance() };
         let conditions = Conditions {
+            duration: SAMPLE_TIME + lateness * PROBES,
             base_latency: round_trip + disk.latency() * SYNCS_PER_APPEND,
             is_congested: resource.is_some(),
             was_congested: congested_at.is_some_and(|at| now < at + CAUTION),
@@ -86,7 +86,7 @@ async fn until_busy(load: &Load) {
 async fn measure_lateness() -> Duration {
     let mut total = Duration::ZERO;
     for _ in 0..PROBES {
-        let due = Instant::now() + PROBE_INTERVAL;
+        let due = Instant::now() + SAMPLE_TIME / PROBES;
         sleep_until(due).await;
         yield_now().await;
         total += due.elapsed();

@@ -14,10 +14,16 @@ const WINDOW_MAX: u64 = 1 << 22;
 pub(super) const WINDOW_INITIAL: u64 = 2_048;
 /// The time that congestion may add to an append. With less, fewer appends would share a write and a sync.
 const DELAY_TARGET: Duration = Duration::from_millis(25);
+/// The length of a sample if its timers are not late.
+pub(super) const SAMPLE_TIME: Duration = Duration::from_millis(40);
+/// The part of the window that remains at least after each [`SAMPLE_TIME`].
+const STEP_MIN: f64 = 0.75;
 
 /// The state of the resources during a sample.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Conditions {
+    /// The length of the sample. On a starved node, it is many times [`SAMPLE_TIME`].
+    pub(super) duration: Duration,
     /// The time that an append takes without congestion.
     pub(super) base_latency: Duration,
     pub(super) is_congested: bool,
@@ -31,7 +37,8 @@ pub(super) fn next(window: u64, sample: &Sample, conditions: Conditions) -> u64 
     let latency = sample.time_in_progress.div_f64(sample.completed.max(1) as f64);
     let next = if conditions.is_congested && latency > target {
         // The effect of a change shows only after that latency, so the steps are small.
-        let factor = target.div_duration_f64(latency).max(0.75);
+        let steps = conditions.duration.div_duration_f64(SAMPLE_TIME).floor().max(1.0);
+        let factor = target.div_duration_f64(latency).max(STEP_MIN.powf(steps));
         (window.min(sample.peak) as f64 * factor) as u64
     } else if sample.peak < window {
         // A window that is not used says nothing about the capacity.
@@ -49,7 +56,8 @@ pub(super) fn next(window: u64, sample: &Sample, conditions: Conditions) -> u64 
 mod tests {
     use super::*;
 
-    const CALM: Conditions = Conditions { base_latency: Duration::ZERO, is_congested: false, was_congested: false };
+    const CALM: Conditions =
+        Conditions { duration: SAMPLE_TIME, base_latency: Duration::ZERO, is_congested: false, was_congested: false };
     const CONGESTED: Conditions = Conditions { is_congested: true, was_congested: true, ..CALM };
 
     /// Returns the window after this many samples of a full window, whose appends take `latency_ms(window)`.
@@ -69,6 +77,12 @@ mod tests {
             assert!((450..=590).contains(&window), "20 units per millisecond, but {window}");
         }
         assert_eq!(settle(WINDOW_INITIAL, 40, CONGESTED, |_| 1_000), WINDOW_MIN);
+    }
+
+    #[test]
+    fn a_starved_node_shrinks_the_window_as_fast_as_others() {
+        let starved = Conditions { duration: 10 * SAMPLE_TIME, ..CONGESTED };
+        assert!(settle(100_000, 1, starved, |_| 2_000).abs_diff(settle(100_000, 10, CONGESTED, |_| 2_000)) < 10);
     }
 
     #[test]
