@@ -114,8 +114,10 @@ pub(super) async fn distribute(
     }
     let sent = appends.into_iter().map(async |(index, append)| (index, send(client, topic, Some(index), append).await));
     let (mut appended, mut failed, mut partitions) = (Vec::new(), None, Partitions::default());
-    let mut sent = stream::iter(Vec::from_iter(sent)).buffered(APPENDS_PER_REQUEST_MAX);
-    while let Some((index, part)) = sent.next().await {
+    let mut results: Vec<_> =
+        stream::iter(Vec::from_iter(sent)).buffer_unordered(APPENDS_PER_REQUEST_MAX).collect().await;
+    results.sort_unstable_by_key(|(index, _)| *index);
+    for (index, part) in results {
         match part {
             Ok(part) => {
                 partitions.appended.push(index);

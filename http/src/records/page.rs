@@ -79,19 +79,22 @@ pub(super) async fn gather(
         let wanted = share.min(records);
         let bytes = (wanted * RECORD_BYTES).clamp(READ_BYTES_MIN, READ_BYTES_MAX);
         let size = Size { text_bytes: text.min(PART_BYTES_MAX), records: wanted };
-        let budget = if parts.is_empty() { &caller.read_bytes } else { &with_short_timeout };
-        let fetch = Fetch { budget, client, topic, partition, from, isolation, key, bytes, timeout: None };
+        let fetch =
+            Fetch { budget: &with_short_timeout, client, topic, partition, from, isolation, key, bytes, timeout: None };
         if is_far && timeouts == 0 && !partitions.is_empty() && !ahead.contains_key(&partition) {
             let unread = [&partition].into_iter().chain(&partitions).filter(|other| !ahead.contains_key(*other));
             let fetches = unread.take(AHEAD_MAX).map(|&partition| {
                 let from = next.get(partition).unwrap_or_default();
-                Fetch { budget: &with_short_timeout, partition, from, bytes: bytes.min(AHEAD_BYTES_MAX), ..fetch }
+                Fetch { partition, from, bytes: bytes.min(AHEAD_BYTES_MAX), ..fetch }
             });
             let found = read_ahead(fetches.collect(), wanted, within).await;
             ahead.extend(found);
         }
+        let read_already = ahead.remove(&partition).flatten();
+        let holds_memory = !parts.is_empty() || ahead.values().flatten().any(|(lines, _)| lines.len() > 0);
+        let fetch = if holds_memory { fetch } else { Fetch { budget: &caller.read_bytes, ..fetch } };
         let reading = async {
-            match ahead.remove(&partition).flatten() {
+            match read_already {
                 Some((lines, end)) if lines.len() > wanted => Ok(Found::Records(lines.part(lines.first, wanted), end)),
                 Some((lines, end)) => Ok(Found::Records(lines, end)),
                 None => read(fetch, size, &mut expected).await,

@@ -30,9 +30,11 @@ async fn a_node_of_an_older_build_would_take_a_key_for_a_producer_and_gets_none(
 
 #[tokio::test]
 async fn a_producer_that_is_ahead_of_its_partition_is_replaced() {
-    let (ids, batches) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
+    let ids = Arc::new(AtomicU64::new(0));
+    let batches = Arc::new(AtomicU64::new(0));
     let address = Arc::new(OnceLock::new());
-    let (own, given) = (address.clone(), ids.clone());
+    let own = address.clone();
+    let given = ids.clone();
     let started = test_node::start(KEYS_SINCE, 8, move |request| match request {
         QuorateApiRequest::Topics { .. } => QuorateApiResponse::Topics(Ok(test_node::topics(own.get().unwrap()))),
         QuorateApiRequest::AllocateProducerId {} => {
