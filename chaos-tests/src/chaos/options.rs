@@ -294,7 +294,7 @@ impl RunOptions {
         let key_streams = if self.has_key_streams { " --key-streams" } else { "" };
         let archive = if self.has_archive { " --archive" } else { "" };
         let lasting: String = self.lasting.iter().map(|fault| format!(" --lasting {}", fault.name())).collect();
-        // The rate of the clients depends on the build.
+        // The rate that the clients reach depends on the build.
         let build = match quorate_cluster_config::UNOPTIMIZED_NOTICE {
             Some(_) => "",
             None => " --profile simulation -F planted-bugs",

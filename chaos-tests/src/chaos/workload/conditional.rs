@@ -12,6 +12,7 @@ use tokio::{
 use super::{
     Process, TIMEOUT, paced,
     producers::{self, TIMESTAMP_MS},
+    window::CALM,
 };
 use crate::{
     chaos::cluster::{connect, partitions, topic_name},
@@ -32,12 +33,14 @@ async fn append(mut process: Process, client: Client, producers: Vec<Producer>) 
     let mut pace = interval(paced(PACE));
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let partitions: Vec<PartitionKey> = partitions().collect();
+    let mut losses = 0;
     for number in 0.. {
         tokio::select! {
             _ = pace.tick() => {}
             _ = process.stopped.changed() => return,
         }
-        let partition = partitions[random.below(partitions.len() as u64) as usize];
+        let chosen = partitions[random.below(partitions.len() as u64) as usize];
+        let partition = if losses % 2 == 1 { CALM } else { chosen };
         let Ok(topic) = topic_name(partition.topic) else { return };
         let invoked_ns = process.recorder.now_ns();
         let expected = match client.offset(&topic, partition.index, OffsetQuery::Last).await {
@@ -55,6 +58,7 @@ async fn append(mut process: Process, client: Client, producers: Vec<Producer>) 
         let begun = process.recorder.begin(process.number, partition, call(Outcome::unseen()));
         let producer = &producers[partition.topic as usize];
         let outcome = producers::outcome(producer.send_batch_at(partition.index, expected, &record).await);
+        losses = if matches!(outcome, Outcome::Ok(_)) { 0 } else { losses + 1 };
         process.recorder.end(begun, call(outcome));
     }
 }

@@ -19,7 +19,7 @@ mod window;
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicU32, AtomicU64, Ordering},
+        atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -88,18 +88,9 @@ pub(super) fn is_lasting_producer(process: u32) -> bool {
     (process as usize) < producers::DELIVERY_TIMEOUTS.len()
 }
 
-/// The number of workloads that share the nodes: this one, transactions, key streams and the archive.
-static WORKLOADS: AtomicU32 = AtomicU32::new(1);
-
-/// Returns the interval between a client's operations in this build. A node of the development build needs about four times the CPU
-/// time for a small batch. Above an eighth of the full rate, two slow cores are overloaded, and the run tests nothing but timeouts.
-/// In virtual time, fewer operations leave CPU time for more seeds.
+/// Returns the interval between a client's operations. In virtual time, fewer operations leave CPU time for more seeds.
 pub(super) fn paced(interval: Duration) -> Duration {
-    match quorate_cluster_config::UNOPTIMIZED_NOTICE {
-        _ if is_simulated() => 50 * interval,
-        Some(_) => 4 * WORKLOADS.load(Ordering::Relaxed).max(2) * interval,
-        None => interval,
-    }
+    if is_simulated() { 50 * interval } else { interval }
 }
 
 /// Returns the interval of an operation that only observes or waits. In virtual time it is longer, as with [`paced`].
@@ -199,8 +190,6 @@ impl Workload {
         recorder: &Arc<Recorder>,
         defects: &Arc<Defects>,
     ) -> Result<Self, String> {
-        let workloads = [true, !options.transactions.is_empty(), options.has_key_streams, options.has_archive];
-        WORKLOADS.store(workloads.into_iter().map(u32::from).sum(), Ordering::Relaxed);
         let (clients, seed) = (&options.clients, options.seed);
         let (servers, kafka) = (&cluster.servers(), &cluster.kafka_servers());
         let start = Start { seed, servers, kafka, recorder, defects };

@@ -14,6 +14,9 @@ const DEVELOPMENT_BURSTS_MAX: usize = 3;
 /// 48 s at the full rate, which exceeds the delivery timeouts of the SDK's producers.
 const OPTIMIZED_BURSTS_MAX: usize = 500;
 
+/// On a slow machine, other producers leave this partition to the conditional writers, which could otherwise never win.
+pub(super) const CALM: PartitionKey = PartitionKey { topic: 0, index: 3 };
+
 /// The permit of a burst. Each of its records holds a clone until it has an outcome.
 pub(super) type Permit = Arc<OwnedSemaphorePermit>;
 
@@ -37,8 +40,15 @@ impl Window {
 
     /// Returns a permit, or `None` if the burst must be skipped.
     pub(super) fn try_acquire(&mut self, partition: PartitionKey) -> Option<Permit> {
+        if partition == CALM && self.outstanding() >= self.bursts_max {
+            return None;
+        }
         let permits = self.partitions.entry(partition).or_insert_with(|| Arc::new(Semaphore::new(self.bursts_max)));
         Arc::clone(permits).try_acquire_owned().ok().map(Arc::new)
+    }
+
+    fn outstanding(&self) -> usize {
+        self.partitions.values().map(|permits| self.bursts_max - permits.available_permits()).sum()
     }
 }
 
@@ -47,13 +57,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_full_partition_is_skipped_and_only_until_a_burst_ends() {
+    fn only_a_full_partition_and_the_calm_one_are_skipped_and_only_until_a_burst_ends() {
         let mut window = Window { bursts_max: 1, ..Window::new() };
         let slow = PartitionKey { topic: 0, index: 0 };
         let burst = window.try_acquire(slow);
         assert!(burst.is_some() && window.try_acquire(slow).is_none());
         assert!(window.try_acquire(PartitionKey { index: 1, ..slow }).is_some());
+        assert!(window.try_acquire(CALM).is_none());
         drop(burst);
+        assert!(window.try_acquire(CALM).is_some());
         assert!(window.try_acquire(slow).is_some());
     }
 }
