@@ -61,7 +61,6 @@ pub struct EngineStats {
 #[derive(Debug)]
 pub struct LogEngine {
     writers: Arc<LogWriters>,
-    cache: TailCache,
     background: Arc<BackgroundBudget>,
     common: Common,
     logs: Arc<OpenLogs>,
@@ -94,11 +93,11 @@ impl LogEngine {
         };
         Ok(Arc::new(Self {
             writers: LogWriters::start(threads, of_threads)?,
-            cache: TailCache::new(options.tail_cache_bytes),
             background,
             common: Common {
                 open_segments: Arc::new(OpenSegments::new(options.open_segments_max)),
                 maintenance: maintenance.queue(),
+                cache: TailCache::new(options.tail_cache_bytes),
                 troubles: Arc::default(),
             },
             logs,
@@ -208,10 +207,6 @@ impl LogEngine {
 
     pub(crate) fn writers(&self) -> &Arc<LogWriters> {
         &self.writers
-    }
-
-    pub(crate) fn cache(&self) -> &TailCache {
-        &self.cache
     }
 
     pub(crate) fn common(&self) -> &Common {

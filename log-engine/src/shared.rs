@@ -14,7 +14,7 @@ use std::{
 
 use crate::{
     Hole, LogFailure, Vfs, VfsFile,
-    read::OpenSegments,
+    read::{CachedLog, OpenSegments, TailCache},
     segment_file::SegmentFile,
     state::{Durable, State},
     write::{MaintenanceQueue, Recycling},
@@ -53,6 +53,7 @@ pub(crate) struct Shared {
     pub(crate) payload_bytes_max: u64,
     pub(crate) open_segments: Arc<OpenSegments>,
     pub(crate) maintenance: MaintenanceQueue,
+    cache: TailCache,
     /// Locked while a file is created.
     pub(crate) preparation: Mutex<Preparation>,
     /// See [`Log::set_recycling`](crate::Log::set_recycling).
@@ -78,8 +79,17 @@ pub(crate) struct Shared {
 pub(crate) struct Common {
     pub(crate) open_segments: Arc<OpenSegments>,
     pub(crate) maintenance: MaintenanceQueue,
+    pub(crate) cache: TailCache,
     /// The number of times a log has failed or was found to be damaged.
     pub(crate) troubles: Arc<AtomicU64>,
+}
+
+impl CachedLog for Shared {
+    fn shrink_tail(&self) {
+        let mut state = self.lock();
+        let evictable = state.durable.through;
+        state.tail.shrink(evictable);
+    }
 }
 
 impl Shared {
@@ -100,6 +110,7 @@ impl Shared {
             payload_bytes_max,
             open_segments: common.open_segments,
             maintenance: common.maintenance,
+            cache: common.cache,
             preparation: Mutex::default(),
             recycles: AtomicBool::new(false),
             recycling: Mutex::default(),
@@ -146,7 +157,7 @@ impl Shared {
     }
 
     /// Called when everything of `generation` up to this position is on stable storage.
-    pub(crate) fn synced(&self, generation: u64, through: Option<u64>, segment: u64, position: u64) {
+    pub(crate) fn synced(self: &Arc<Self>, generation: u64, through: Option<u64>, segment: u64, position: u64) {
         let mut state = self.lock();
         if state.generation == generation {
             state.durable = Durable { through: state.durable.through.max(through), segment, position };
@@ -154,6 +165,12 @@ impl Shared {
             state.tail.shrink(evictable);
             state.check();
         }
+        let visit = state.tail.next_visit();
+        drop(state);
+        if let Some(position) = visit {
+            self.cache.plan_visit(position, Arc::<Self>::downgrade(self));
+        }
+        self.cache.visit_idle_logs();
     }
 
     /// Drops the synced bytes of a follower from the page cache, because writing to memory that was just freed is far cheaper than

@@ -4,6 +4,9 @@ use quorate_log_engine::ReadStart;
 
 use crate::support::{Fixture, Model, batch, command, engine, image, kafka_batch};
 
+/// The approximate memory of a cached frame besides its payload, in bytes.
+const FRAME_OVERHEAD: usize = 150;
+
 /// Forty entries of all kinds on stable storage, only a few of them in memory.
 fn evicted(cache_bytes: usize) -> (Fixture, Model) {
     let (mut fixture, mut model) = (Fixture::closed(1_500), Model::default());
@@ -28,7 +31,7 @@ fn evicted(cache_bytes: usize) -> (Fixture, Model) {
 
 #[test]
 fn every_offset_finds_its_batch_below_every_end() {
-    for cache_bytes in [0, 400, 1_000, 1 << 20] {
+    for cache_bytes in [0, 1_000, 3_000, 1 << 20] {
         let (fixture, model) = evicted(cache_bytes);
         for offset in 0..model.end_offset() {
             let holder = model.frames().iter().find(|frame| frame.next_offset > offset).unwrap();
@@ -132,11 +135,11 @@ fn a_truncation_behind_an_evicted_entry_does_not_mind_what_is_not_written_yet() 
 
 #[test]
 fn the_tail_cache_is_bounded_but_for_what_is_not_on_stable_storage() {
-    let (fixture, model) = evicted(1_000);
+    let (fixture, model) = evicted(4_000);
     let hot = |index: &u64| fixture.read(ReadStart::Index(*index), index + 1, 1).unwrap().1;
     let held: Vec<u64> = (0..40).filter(hot).collect();
-    let bytes: usize = held.iter().map(|index| model.frames()[*index as usize].payload.len()).sum();
-    assert!((500..=1_000).contains(&bytes), "{bytes} bytes are held");
+    let bytes: usize = held.iter().map(|index| model.frames()[*index as usize].payload.len() + FRAME_OVERHEAD).sum();
+    assert!((3_000..=4_000).contains(&bytes), "{bytes} bytes are held");
     assert_eq!(held, (40 - held.len() as u64..40).collect::<Vec<_>>(), "the newest are held");
 
     fixture.disk.close_syncs();
@@ -145,5 +148,28 @@ fn the_tail_cache_is_bounded_but_for_what_is_not_on_stable_storage() {
     assert!((40..140).all(|index| hot(&index)), "what is not on stable storage is never evicted");
     fixture.disk.open_gates();
     done.recv().unwrap().unwrap();
-    assert!((10..=11).contains(&(0..140).filter(hot).count()));
+    let held = (0..140).filter(hot).count();
+    assert!((3_000..=4_000).contains(&(held * (100 + FRAME_OVERHEAD))), "{held} frames are held");
+}
+
+#[test]
+fn a_busy_log_gets_the_whole_tail_cache_and_idle_logs_give_theirs_up() {
+    const PAYLOAD_BYTES: usize = 1_000;
+    let engine = engine(64 * PAYLOAD_BYTES);
+    let append = |log: &Fixture, index| log.append(vec![command(1, index, 0, &"x".repeat(PAYLOAD_BYTES))]).unwrap();
+    let open = |_| {
+        let mut log = Fixture::closed(1 << 20);
+        log.engine = engine.clone();
+        log.open().unwrap();
+        append(&log, 0);
+        log
+    };
+    let logs: Vec<Fixture> = (0..20).map(open).collect();
+    let (busy, idle) = logs.split_first().unwrap();
+    (1..30).for_each(|index| append(busy, index));
+    assert!((0..30).all(|index| !busy.log().is_cold(index)));
+    assert!(idle.iter().all(|log| !log.log().is_cold(0)), "everything fits");
+    (30..70).for_each(|index| append(busy, index));
+    assert!((20..70).all(|index| !busy.log().is_cold(index)));
+    assert!(idle.iter().all(|log| log.log().is_cold(0)));
 }
