@@ -2,16 +2,18 @@
 //!
 //! The first priority is *spread*: no two replicas of a partition on one node, and each in a different failure domain
 //! (rack) if there are enough. The second is *balance*: of replicas, preferred leaders and bytes. The third is *few
-//! reassignments*. Ties are broken by id, so every result is deterministic.
+//! reassignments*. Ties are broken in a fixed order, so every result is deterministic.
 
 mod leaders;
 mod plan;
+mod turns;
 mod voters;
 
 use quorate_cluster_config::{NodeId, PartitionId};
 
 pub use leaders::prefer_leaders;
 pub use plan::{Change, Goal, USAGE_MAX_PERCENT, plan, plan_at_most, plan_disk_balance, plan_rebuild};
+use turns::Turns;
 pub use voters::choose_voters;
 
 /// A node and its current load.
@@ -78,7 +80,7 @@ pub struct Placed {
 pub(crate) enum Spread {
     /// Each rack gets one replica, and the load decides on the others. The rule below metadata level 13.
     OnePerRack,
-    /// Each replica goes to a rack with the fewest.
+    /// Each replica goes to a rack with the fewest, and the nodes take turns as partners: see [`Turns`].
     Even,
 }
 
@@ -99,19 +101,23 @@ pub(crate) fn place(
     if replicas == 0 || replicas > nodes.len() {
         return None;
     }
+    let turns = (spread == Spread::Even).then(|| Turns::new(&nodes, replicas));
     let mut place_one = || {
+        let fewest = nodes.iter().filter(|load| load.live).map(|load| load.replicas).min().unwrap_or(0);
         let mut chosen: Vec<usize> = Vec::with_capacity(replicas);
         while chosen.len() < replicas {
             // The first node will lead. For the others, choose nodes that already lead the most, which leaves the rest
             // free to lead later.
             let first = chosen.is_empty();
-            let key = |load: &NodeLoad| {
+            let key = |at: usize| {
+                let load = &nodes[at];
                 let in_domain = chosen.iter().filter(|at| nodes[**at].domain() == load.domain()).count();
                 let taken = if spread == Spread::Even { in_domain } else { in_domain.min(1) };
                 let leaders = if first { i64::from(load.leaders) } else { -i64::from(load.leaders) };
-                (!load.live, taken, load.replicas, leaders, load.node)
+                let turn = turns.as_ref().map(|turns| turns.rank(at, fewest));
+                (!load.live, taken, load.replicas, leaders, turn, load.node)
             };
-            let best = (0..nodes.len()).filter(|at| !chosen.contains(at)).min_by_key(|at| key(&nodes[*at]));
+            let best = (0..nodes.len()).filter(|at| !chosen.contains(at)).min_by_key(|at| key(*at));
             // `best` is always found: there are at least as many nodes as replicas.
             chosen.extend(best);
         }

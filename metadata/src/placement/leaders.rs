@@ -1,6 +1,6 @@
 //! Selects the preferred leader of each partition.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use quorate_cluster_config::NodeId;
 
@@ -13,6 +13,8 @@ use super::{NodeLoad, Placed};
 /// Leaders shift along shortest paths, from a node that leads most to one that leads at least two fewer. Each step of a
 /// path gives one partition to another of its replicas' nodes. Once no such path is left, the result is optimal, as in
 /// any bipartite assignment that is improved along alternating paths.
+///
+/// The nodes of a cluster must get the same result, whatever their builds.
 #[must_use]
 pub fn prefer_leaders(partitions: &[Placed], nodes: &[NodeLoad]) -> Vec<Option<NodeId>> {
     let mut leads: BTreeMap<NodeId, u32> =
@@ -28,11 +30,17 @@ pub fn prefer_leaders(partitions: &[Placed], nodes: &[NodeLoad]) -> Vec<Option<N
         }
         leaders.push(leader);
     }
-    while let Some(path) = shorter(partitions, &leaders, &leads) {
+    let mut shifts = Shifts { partitions, by_nodes: BTreeMap::new() };
+    for (at, leader) in leaders.iter().enumerate() {
+        leader.inspect(|leader| shifts.add(at, *leader));
+    }
+    while let Some(path) = shorter(&shifts, &leads) {
         for (at, to) in path {
-            if let Some(count) = leaders[at].and_then(|node| leads.get_mut(&node)) {
-                *count -= 1;
+            if let Some(from) = leaders[at] {
+                shifts.remove(at, from);
+                leads.entry(from).and_modify(|count| *count -= 1);
             }
+            shifts.add(at, to);
             leaders[at] = Some(to);
             *leads.entry(to).or_default() += 1;
         }
@@ -45,21 +53,47 @@ fn pinned_leader(placed: &Placed) -> Option<&NodeId> {
     placed.pinned.as_ref()?.first().filter(|node| placed.nodes.contains(node))
 }
 
-/// A path of shifts (partition, its new leader) that ends at a node with at least two leaders fewer than the first.
-fn shorter(
-    partitions: &[Placed],
-    leaders: &[Option<NodeId>],
-    leads: &BTreeMap<NodeId, u32>,
-) -> Option<Vec<(usize, NodeId)>> {
-    let mut led_by: BTreeMap<NodeId, Vec<usize>> = BTreeMap::new();
-    for (at, leader) in leaders.iter().enumerate() {
-        if let Some(leader) = leader.as_ref().filter(|leader| pinned_leader(&partitions[at]) != Some(*leader)) {
-            led_by.entry(*leader).or_default().push(at);
+/// The partitions whose leader could shift. With it, a search visits nodes instead of partitions.
+struct Shifts<'a> {
+    partitions: &'a [Placed],
+    /// By the leader, and by another node of the partition.
+    by_nodes: BTreeMap<NodeId, BTreeMap<NodeId, BTreeSet<usize>>>,
+}
+
+impl Shifts<'_> {
+    fn add(&mut self, at: usize, leader: NodeId) {
+        let placed = &self.partitions[at];
+        if pinned_leader(placed) == Some(&leader) {
+            return;
+        }
+        let from_leader = self.by_nodes.entry(leader).or_default();
+        for node in placed.nodes.iter().filter(|node| **node != leader) {
+            from_leader.entry(*node).or_default().insert(at);
         }
     }
+
+    fn remove(&mut self, at: usize, leader: NodeId) {
+        let from_leader = self.by_nodes.entry(leader).or_default();
+        for node in &self.partitions[at].nodes {
+            from_leader.entry(*node).and_modify(|partitions| _ = partitions.remove(&at));
+        }
+    }
+
+    /// Returns the first partition that could shift from a leader to each other node, in the order of the partitions and their nodes.
+    fn first_ones(&self, leader: NodeId) -> Vec<(usize, NodeId)> {
+        let targets = self.by_nodes.get(&leader).into_iter().flatten();
+        let mut first = Vec::from_iter(targets.filter_map(|(node, partitions)| Some((*partitions.first()?, *node))));
+        first.sort_by_key(|(at, node)| (*at, self.partitions[*at].nodes.iter().position(|other| other == node)));
+        first
+    }
+}
+
+/// A path of shifts (partition, its new leader) that ends at a node with at least two leaders fewer than the first.
+fn shorter(shifts: &Shifts<'_>, leads: &BTreeMap<NodeId, u32>) -> Option<Vec<(usize, NodeId)>> {
+    let fewest = leads.values().min()?;
     let mut fullest: Vec<_> = leads.iter().map(|(node, count)| (*count, *node)).collect();
     fullest.sort_unstable_by_key(|(count, node)| (std::cmp::Reverse(*count), *node));
-    for (most, start) in fullest {
+    for (most, start) in fullest.into_iter().take_while(|(most, _)| fewest + 2 <= *most) {
         // Breadth-first search. For each node: the partition and the node it was reached from.
         let mut reached: BTreeMap<NodeId, Option<(usize, NodeId)>> = BTreeMap::from([(start, None)]);
         let mut queue = VecDeque::from([start]);
@@ -73,12 +107,10 @@ fn shorter(
                 }
                 return Some(path);
             }
-            for at in led_by.get(&node).into_iter().flatten() {
-                for next in partitions[*at].nodes.iter().filter(|next| leads.contains_key(next)) {
-                    if !reached.contains_key(next) {
-                        reached.insert(*next, Some((*at, node)));
-                        queue.push_back(*next);
-                    }
+            for (at, next) in shifts.first_ones(node) {
+                if leads.contains_key(&next) && !reached.contains_key(&next) {
+                    reached.insert(next, Some((at, node)));
+                    queue.push_back(next);
                 }
             }
         }

@@ -97,6 +97,8 @@ struct Planner<'a> {
     partitions: Vec<Partition<'a>>,
     /// By node: the replicas it will host, and their bytes.
     carried: BTreeMap<NodeId, (u32, u64)>,
+    /// By node: the places of the partitions that it will host.
+    hosted: BTreeMap<NodeId, BTreeSet<usize>>,
     changes: Vec<Change>,
 }
 
@@ -130,7 +132,11 @@ impl<'a> Planner<'a> {
             })
             .collect();
         partitions.sort_by_key(|partition| partition.id);
-        Self { nodes, partitions, carried, changes: Vec::new() }
+        let mut hosted = BTreeMap::<NodeId, BTreeSet<usize>>::new();
+        for (at, partition) in partitions.iter().enumerate() {
+            partition.nodes.iter().for_each(|node| _ = hosted.entry(*node).or_default().insert(at));
+        }
+        Self { nodes, partitions, carried, hosted, changes: Vec::new() }
     }
 
     fn takes_replicas(&self, node: NodeId) -> bool {
@@ -157,6 +163,10 @@ impl<'a> Planner<'a> {
 
     fn carried(&self, node: NodeId) -> (u32, u64) {
         self.carried.get(&node).copied().unwrap_or_default()
+    }
+
+    fn hosted(&self, node: NodeId) -> impl Iterator<Item = usize> {
+        self.hosted.get(&node).into_iter().flatten().copied()
     }
 
     /// The spread of a partition over the domains after a replica has moved from node `without` to node `with`.
@@ -203,11 +213,13 @@ impl<'a> Planner<'a> {
         let partition = &mut self.partitions[at];
         if let Some(node) = drop {
             partition.nodes.remove(&node);
+            self.hosted.entry(node).or_default().remove(&at);
             let (replicas, bytes) = self.carried.entry(node).or_default();
             (*replicas, *bytes) = (replicas.saturating_sub(1), bytes.saturating_sub(partition.bytes));
         }
         if let Some(node) = add {
             partition.nodes.insert(node);
+            self.hosted.entry(node).or_default().insert(at);
             let (replicas, bytes) = self.carried.entry(node).or_default();
             (*replicas, *bytes) = (*replicas + 1, bytes.saturating_add(partition.bytes));
         }
@@ -259,9 +271,15 @@ impl<'a> Planner<'a> {
 
     /// Spreads each partition over as many domains as possible, and evenly.
     fn spread(&mut self) {
+        let domains = self.carried.keys().map(|node| self.domain(*node)).collect::<BTreeSet<_>>().len().max(1);
         for at in 0..self.partitions.len() {
             while self.partitions[at].pinned.is_none() {
                 let now = self.domains(at, None, None);
+                let replicas = self.partitions[at].nodes.len();
+                if now.domains == replicas.min(domains) && now.in_largest.0 == replicas.div_ceil(domains) {
+                    // No placement is better.
+                    break;
+                }
                 let nodes = self.partitions[at].nodes.iter().copied();
                 let target =
                     |drop| self.target_among(at, Some(drop), |add| self.answers(add) && self.has_room(add, at));
@@ -339,7 +357,7 @@ impl<'a> Planner<'a> {
         // A swap frees space on the node with the most bytes, but that one may get its new replica first.
         let fits =
             |at: &usize| self.usage_with(*from, self.partitions[*at].bytes) < 100 && self.may_go(*at, *to, *from);
-        let mut back = Vec::from_iter((0..self.partitions.len()).filter(fits));
+        let mut back = Vec::from_iter(self.hosted(*to).filter(fits));
         there.sort_unstable_by_key(|at| (std::cmp::Reverse(self.partitions[*at].bytes), *at));
         back.sort_unstable_by_key(|at| (self.partitions[*at].bytes, *at));
         there.truncate(SWAPS_LOOKED_AT);
@@ -375,7 +393,7 @@ impl<'a> Planner<'a> {
 
     /// The partitions that may go from one node to another, and for which that has room.
     fn going(&self, from: NodeId, to: NodeId) -> Vec<usize> {
-        (0..self.partitions.len()).filter(|at| self.has_room(to, *at) && self.may_go(*at, from, to)).collect()
+        self.hosted(from).filter(|at| self.has_room(to, *at) && self.may_go(*at, from, to)).collect()
     }
 
     /// The best partition to move from one node to another: it must not span fewer domains afterwards, and it should
@@ -386,6 +404,16 @@ impl<'a> Planner<'a> {
             let bytes = self.partitions[*at].bytes;
             (from.saturating_sub(bytes)).abs_diff(to.saturating_add(bytes))
         };
-        self.going(drop, add).into_iter().min_by_key(|at| (difference(at), self.partitions[*at].id))
+        // The partitions are sorted by id, which breaks ties. Whether one may go is the costly question, so it comes last.
+        let mut best: Option<usize> = None;
+        for at in self.hosted(drop) {
+            if best.is_none_or(|best| difference(&at) < difference(&best))
+                && self.has_room(add, at)
+                && self.may_go(at, drop, add)
+            {
+                best = Some(at);
+            }
+        }
+        best
     }
 }

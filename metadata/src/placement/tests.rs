@@ -91,6 +91,19 @@ fn three_partitions_on_three_nodes_have_three_leaders() {
 }
 
 #[test]
+fn the_leaderships_of_a_node_can_go_to_several_others_but_not_to_all() {
+    let three_racks = |count: usize| in_racks(&["a", "b", "c"].repeat(count / 3));
+    for nodes in [idle(6), idle(9), idle(64), three_racks(6), three_racks(9), three_racks(63)] {
+        let mut heirs = BTreeMap::<NodeId, BTreeSet<NodeId>>::new();
+        for replicas in place(12 * nodes.len() as u32, 3, &nodes, Spread::Even).unwrap() {
+            heirs.entry(replicas[0]).or_default().extend(&replicas[1..]);
+        }
+        assert_eq!(heirs.len(), nodes.len());
+        assert!(heirs.values().all(|heirs| (3..=8).contains(&heirs.len())), "{heirs:?}");
+    }
+}
+
+#[test]
 fn a_dead_node_gets_replicas_but_is_not_preferred() {
     let mut nodes = idle(3);
     nodes[0].live = false;
