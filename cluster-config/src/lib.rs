@@ -32,6 +32,7 @@ pub mod moment;
 mod name;
 mod node;
 mod node_key;
+mod resources;
 mod text;
 mod timeline;
 mod topic;
@@ -65,6 +66,7 @@ pub use node::{
     PEER_PORT_DEFAULT, RaftConfig, RetentionConfig, TlsConfig,
 };
 pub use node_key::NodeKey;
+pub use resources::Resources;
 pub use timeline::{Timeline, Version};
 pub use topic::TopicConfig;
 pub use topic_name::{DEFAULT_STREAM, SYSTEM_STREAM, TopicName, TopicNameError};

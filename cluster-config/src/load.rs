@@ -13,7 +13,7 @@ mod origin;
 mod service_links;
 mod sources;
 
-use crate::{ExtendedConfig, NodeConfig};
+use crate::{ExtendedConfig, NodeConfig, Resources};
 use layers::Layers;
 
 pub use error::ConfigError;
@@ -60,6 +60,20 @@ impl NodeConfig {
     ///
     /// The same as [`load`](Self::load).
     pub fn load_extended(sources: &Sources) -> Result<(Loaded, ExtendedConfig), ConfigError> {
+        Self::layers(sources)?.into_loaded(None)
+    }
+
+    /// Like [`load_extended`](Self::load_extended), but the defaults of threads, caches, budgets and rates follow the resources of
+    /// the machine.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`load`](Self::load).
+    pub fn load_for(sources: &Sources, resources: Resources) -> Result<(Loaded, ExtendedConfig), ConfigError> {
+        Self::layers(sources)?.into_loaded(Some(resources))
+    }
+
+    fn layers(sources: &Sources) -> Result<Layers, ConfigError> {
         let mut layers = Layers::new();
         if let Some(path) = &sources.file {
             layers.add_file(path)?;
@@ -70,6 +84,6 @@ impl NodeConfig {
         for (key, value) in &sources.flags {
             layers.add_flag(key, value)?;
         }
-        layers.into_loaded()
+        Ok(layers)
     }
 }

@@ -470,3 +470,13 @@ fn rebuilds_have_a_delay_or_are_off() {
         assert!(after(&format!("rebuild_after = {wrong}")).unwrap_err().contains("healing.rebuild_after"), "{wrong}");
     }
 }
+
+#[test]
+fn a_large_machine_changes_only_the_settings_that_are_not_given() {
+    let flags = [("data_dir", "/data"), ("log.writer_threads", "2"), ("limits.fetch_bytes_in_flight", "64MiB")];
+    let sources = Sources { flags: flags.map(|(key, value)| (key.into(), value.into())).into(), ..Sources::default() };
+    let (loaded, _) =
+        NodeConfig::load_for(&sources, quorate_cluster_config::Resources::new(16, Some(64 << 30))).unwrap();
+    assert_eq!((loaded.config.log.writer_threads, loaded.config.limits.fetch_bytes_in_flight), (2, 64 << 20));
+    assert_eq!(setting(&loaded, "limits.append_bytes_in_flight"), ("512MiB".into(), Origin::Default));
+}

@@ -6,7 +6,9 @@ use clap::{
     Parser, Subcommand,
     builder::{OsStringValueParser, TypedValueParser},
 };
-use quorate_cluster_config::{ConfigError, ExtendedConfig, Loaded, NodeConfig, Sources, built_from, version_output};
+use quorate_cluster_config::{
+    ConfigError, ExtendedConfig, Loaded, NodeConfig, Resources, Sources, built_from, version_output,
+};
 
 static VERSION: LazyLock<String> = LazyLock::new(|| version_output(env!("CARGO_PKG_VERSION"), commit()));
 
@@ -227,6 +229,6 @@ impl Args {
         ];
         let flags = flags.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value.clone()?))).collect();
         let sources = Sources { file: self.config.clone(), flags, ..Sources::default() };
-        NodeConfig::load_extended(&sources.with_process_environment())
+        NodeConfig::load_for(&sources.with_process_environment(), Resources::of_this_process())
     }
 }

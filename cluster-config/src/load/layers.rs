@@ -8,7 +8,7 @@ use figment::Figment;
 use figment::providers::Serialized;
 
 use super::{ConfigError, Loaded, Origin, Setting, file, flag_name, is_service_link, variable_name};
-use crate::{ExtendedConfig, FOREIGN_VARIABLES, NodeConfig, NodeConfigError, visible};
+use crate::{ExtendedConfig, FOREIGN_VARIABLES, NodeConfig, NodeConfigError, Resources, visible};
 
 /// The merged values of the sources added so far.
 ///
@@ -69,7 +69,7 @@ impl Layers {
     }
 
     /// Validates the settings and returns them with their origins.
-    pub(super) fn into_loaded(self) -> Result<(Loaded, ExtendedConfig), ConfigError> {
+    pub(super) fn into_loaded(self, resources: Option<Resources>) -> Result<(Loaded, ExtendedConfig), ConfigError> {
         if !self.origins.contains_key("data_dir") {
             let key = "data_dir";
             return Err(ConfigError::Missing { key, flag: flag_name(key), variable: variable_name(key) });
@@ -79,8 +79,11 @@ impl Layers {
         extended.validate().map_err(|bounds| self.broken(bounds.into()))?;
         let mut values: figment::value::Dict = self.values.extract().map_err(|error| self.invalid(error))?;
         values.retain(|key, _| !ExtendedConfig::SECTIONS.contains(&key.as_str()));
-        let config: NodeConfig =
+        let mut config: NodeConfig =
             Figment::from(Serialized::defaults(values)).extract_lossy().map_err(|error| self.invalid(error))?;
+        if let Some(resources) = resources {
+            resources.adapt(&mut config, |key| !self.origins.contains_key(key));
+        }
         config.validate().map_err(|rule| self.broken(rule))?;
         let setting = |(key, value)| Setting { key, value, origin: self.origin(key) };
         let settings = config.settings().into_iter().chain(extended.settings()).map(setting).collect();

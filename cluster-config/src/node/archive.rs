@@ -27,7 +27,7 @@ pub struct ArchiveConfig {
     /// no default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials: Option<String>,
-    /// The rate at which the node uploads, in bytes per second. Default 100 MiB, bounds 1 KiB to 1 TiB.
+    /// The rate at which the node uploads, in bytes per second. Default 100 MiB per two cores, bounds 1 KiB to 1 TiB.
     #[serde(with = "size")]
     pub bytes_per_second: u64,
     /// The size at which the entries of a partition get an object of their own. Default 16 MiB, bounds 1 KiB to 64 MiB.

@@ -14,22 +14,26 @@ use crate::text::{duration, size};
 #[serde(default, deny_unknown_fields)]
 pub struct LimitsConfig {
     /// The maximum bytes of record batches that are admitted and awaiting a response. At the limit, the node admits no
-    /// more batches until it has responded to one. Default 64 MiB, bounds 16 MiB to 64 GiB.
+    /// more batches until it has responded to one. Default 64 MiB, scaled with the machine;
+    /// bounds 16 MiB to 64 GiB.
     #[serde(with = "size")]
     pub append_bytes_in_flight: u64,
     /// The maximum bytes of record batches that are read for fetches and not yet sent. At the limit, additional fetches
-    /// wait, up to their own timeout. Default 64 MiB, bounds 8 MiB to 64 GiB.
+    /// wait, up to their own timeout. Default 64 MiB, scaled with the machine;
+    /// bounds 8 MiB to 64 GiB.
     #[serde(with = "size")]
     pub fetch_bytes_in_flight: u64,
     /// The maximum bytes of entries that are received from other nodes and not yet on stable storage. At the limit, the
-    /// node stops reading entries until some are synced; heartbeats continue. Default 64 MiB, bounds 16 MiB to 64 GiB.
+    /// node stops reading entries until some are synced; heartbeats continue. Default 64 MiB, scaled with the machine;
+    /// bounds 16 MiB to 64 GiB.
     #[serde(with = "size")]
     pub replication_bytes_in_flight: u64,
     /// The maximum number of open client connections. At the limit, a new connection is rejected unless the node
     /// can close another one, such as an idle one. Default 1,024, bounds 1 to 65,536.
     pub client_connections: u32,
     /// The maximum bytes of HTTP requests and responses held in memory. At the limit, additional requests wait briefly
-    /// and are then rejected. Default 32 MiB, bounds 16 MiB to 64 GiB.
+    /// and are then rejected. Default 32 MiB, scaled with the machine;
+    /// bounds 16 MiB to 64 GiB.
     #[serde(with = "size")]
     pub http_bytes_in_flight: u64,
     /// The maximum number of open HTTP connections, such as those of browsers and topic subscribers; additional ones

@@ -12,14 +12,14 @@ use crate::text::{duration, size};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LogConfig {
-    /// The number of threads that write and sync logs. Default 2, bounds 1 to 16. More threads help if the disk can
-    /// sync several files concurrently; each log belongs to one thread.
+    /// The number of threads that write and sync logs. Default 2, or a quarter of the cores up to 8; bounds 1 to 16.
+    /// More threads help if the disk can sync several files concurrently; each log belongs to one thread.
     pub writer_threads: u32,
     /// If true, small writes to many partitions are synced together in a journal (group commit). Default `true`. The
     /// journal uses 64 MiB of disk space per writer thread.
     pub journal: bool,
     /// The size of the cache for recent log frames, in bytes. It serves replication and consumers that are caught up.
-    /// Default 128 MiB, bounds 4 MiB to 1 TiB.
+    /// Default 128 MiB, scaled with the machine; bounds 4 MiB to 1 TiB.
     #[serde(with = "size")]
     pub tail_cache_bytes: u64,
     /// The number of sealed segments kept open for reading. Default 256, bounds 1 to 65,536. Each uses a file

@@ -28,7 +28,7 @@ pub struct RaftConfig {
     #[serde(with = "duration")]
     pub election_timeout_max: Duration,
     /// The total rate at which the node sends old entries from its disk to lagging replicas, in bytes per second.
-    /// Default 100 MiB, bounds 64 KiB to 1 TiB; 0 means unlimited.
+    /// Default 100 MiB per two cores, bounds 64 KiB to 1 TiB; 0 means unlimited.
     #[serde(with = "size")]
     pub catch_up_bytes_per_second: u64,
 }

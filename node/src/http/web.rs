@@ -38,7 +38,10 @@ use super::{
 };
 use crate::metrics::requests::count_http_response;
 
-const THREADS: usize = 2;
+/// The HTTP runtime has one thread for each this many of the main runtime, within these bounds.
+const WORKERS_PER_THREAD: usize = 4;
+const THREADS_MIN: usize = 2;
+const THREADS_MAX: usize = 16;
 /// The maximum size of a request header. No memory budget covers it, and thousands of connections may each have one.
 const BUFFER_BYTES: usize = 64 << 10;
 /// The time that a connection waits for a free slot.
@@ -118,8 +121,9 @@ impl Web {
     }
 
     async fn start(&self) -> io::Result<Server> {
+        let threads = (self.main.metrics().num_workers() / WORKERS_PER_THREAD).clamp(THREADS_MIN, THREADS_MAX);
         let runtime =
-            Builder::new_multi_thread().worker_threads(THREADS).thread_name("quorate-http").enable_all().build()?;
+            Builder::new_multi_thread().worker_threads(threads).thread_name("quorate-http").enable_all().build()?;
         let config = self.broker.cluster.config();
         let settings = Settings {
             hosts: names(config),

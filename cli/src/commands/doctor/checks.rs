@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
 use bytesize::ByteSize;
-use quorate_cluster_config::limits::RESERVE_BYTES_DEFAULT;
+use quorate_cluster_config::{Resources, limits::RESERVE_BYTES_DEFAULT};
 use serde::Serialize;
 
 /// The severity of a finding.
@@ -245,31 +245,11 @@ fn memory() -> Finding {
     if !IS_LINUX {
         return Finding::ok(MEMORY, NOT_CHECKED);
     }
-    let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let limit = memory_limit(Path::new("/sys/fs/cgroup"), &cgroups);
-    judge_memory(&fs::read_to_string("/proc/meminfo").unwrap_or_default(), limit)
+    judge_memory(Resources::of_this_process().memory_bytes)
 }
 
-/// Returns the lowest memory limit of the cgroups (v2 or v1) in the text of `/proc/self/cgroup` and of their ancestors.
-fn memory_limit(root: &Path, cgroups: &str) -> Option<u64> {
-    let limits = cgroups.lines().filter_map(|line| {
-        let (controller, cgroup) = line.split_once(':')?.1.split_once(":/")?;
-        let file = match controller {
-            "" => "memory.max",
-            "memory" => "memory.limit_in_bytes",
-            _ => return None,
-        };
-        let files = Path::new(cgroup).ancestors().map(|ancestor| root.join(controller).join(ancestor).join(file));
-        files.filter_map(|path| fs::read_to_string(path).ok()?.trim().parse::<u64>().ok()).min()
-    });
-    limits.min()
-}
-
-/// Judges the smaller of the total in the text of `/proc/meminfo` and the cgroup's limit.
-fn judge_memory(meminfo: &str, limit: Option<u64>) -> Finding {
-    let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"));
-    let kib: Option<u64> = total.and_then(|total| total.split_whitespace().next()?.parse().ok());
-    match kib.map(|kib| kib.saturating_mul(1 << 10).min(limit.unwrap_or(u64::MAX))) {
+fn judge_memory(bytes: Option<u64>) -> Finding {
+    match bytes {
         None => Finding::new(
             MEMORY,
             Verdict::Warning,
@@ -331,30 +311,7 @@ mod tests {
             verdicts([Some(1_024), Some(8_192), Some(65_536), None].map(judge_open_files)),
             [Bad, Warning, Ok, Ok]
         );
-        let meminfo = ["MemTotal:  524288 kB\nMemFree: 1 kB", "MemTotal: 16384000 kB", ""];
-        assert_eq!(verdicts(meminfo.map(|text| judge_memory(text, None))), [Warning, Ok, Warning]);
-    }
-
-    #[test]
-    fn memory_is_limited_by_the_cgroup_and_its_ancestors() {
-        let root = tempfile::tempdir().unwrap();
-        for (file, limit) in [
-            ("slice/memory.max", "2000\n"),
-            ("slice/small/memory.max", "1000\n"),
-            ("slice/unlimited/memory.max", "max\n"),
-            ("memory/memory.limit_in_bytes", "3000\n"),
-        ] {
-            let path = root.path().join(file);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, limit).unwrap();
-        }
-        let cgroups = ["0::/slice/small", "0::/slice/unlimited", "5:cpu:/slice\n4:memory:/docker/1\n0::/", "0::/", ""];
-        let limits = cgroups.map(|cgroups| memory_limit(root.path(), cgroups));
-        assert_eq!(limits, [Some(1_000), Some(2_000), Some(3_000), None, None]);
-
-        let meminfo = "MemTotal: 16384000 kB";
-        assert_eq!(judge_memory(meminfo, Some(512 << 20)).verdict, Verdict::Warning);
-        assert_eq!(judge_memory(meminfo, Some(1 << 60)), judge_memory(meminfo, None));
+        assert_eq!(verdicts([Some(512 << 20), Some(16 << 30), None].map(judge_memory)), [Warning, Ok, Warning]);
     }
 
     #[test]

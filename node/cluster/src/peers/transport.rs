@@ -17,31 +17,44 @@ use super::{
     rpc::{RpcPool, within},
 };
 
+/// A node has one append lane to each peer for each this many worker threads, up to the maximum. One task receives, decrypts and
+/// verifies all bytes of a lane.
+const WORKERS_PER_APPEND_LANE: usize = 4;
+const APPEND_LANES_MAX: usize = 4;
+
 /// One of the lanes to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum LaneId {
-    Shared(LaneKind),
+    Heartbeat,
+    /// With its number. A replica always uses the same one.
+    Append(usize),
+    Bulk,
     /// The entries of the metadata group, which must not wait behind records.
     Metadata,
 }
 
-const LANES: [LaneId; 4] = [
-    LaneId::Shared(LaneKind::Heartbeat),
-    LaneId::Shared(LaneKind::Append),
-    LaneId::Shared(LaneKind::Bulk),
-    LaneId::Metadata,
-];
-
 impl LaneId {
-    fn of(group: GroupKind, kind: LaneKind) -> Self {
-        if group == GroupKind::Metadata && kind != LaneKind::Heartbeat { Self::Metadata } else { Self::Shared(kind) }
+    fn of(route: Route, kind: LaneKind, append_lanes: usize) -> Self {
+        match kind {
+            LaneKind::Heartbeat => Self::Heartbeat,
+            _ if route.kind == GroupKind::Metadata => Self::Metadata,
+            LaneKind::Bulk => Self::Bulk,
+            // The IDs of a node's leaders are often evenly spaced, so they are hashed.
+            LaneKind::Append => {
+                Self::Append((route.from.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as usize % append_lanes)
+            }
+        }
+    }
+
+    fn all() -> impl Iterator<Item = Self> {
+        [Self::Heartbeat, Self::Bulk, Self::Metadata].into_iter().chain((0..APPEND_LANES_MAX).map(Self::Append))
     }
 
     fn purpose(self) -> Purpose {
         match self {
-            Self::Shared(LaneKind::Append) | Self::Metadata => Purpose::Append,
-            Self::Shared(LaneKind::Heartbeat) => Purpose::Heartbeat,
-            Self::Shared(LaneKind::Bulk) => Purpose::Bulk,
+            Self::Append(_) | Self::Metadata => Purpose::Append,
+            Self::Heartbeat => Purpose::Heartbeat,
+            Self::Bulk => Purpose::Bulk,
         }
     }
 }
@@ -67,6 +80,7 @@ pub struct NodeTransport {
     pub(crate) pings: RpcPool,
     pub(crate) delays: Arc<Delays>,
     lanes: parking_lot::Mutex<Slots>,
+    append_lanes: usize,
 }
 
 impl NodeTransport {
@@ -74,7 +88,18 @@ impl NodeTransport {
     pub fn new(dialer: Dialer, us: Greeting, directory: Arc<Directory>) -> Self {
         let rpc = Arc::new(RpcPool::new(dialer.clone(), us, directory.clone()));
         let pings = RpcPool::new(dialer.clone(), us, directory.clone());
-        Self { dialer, us, directory, rpc, pings, delays: Arc::default(), lanes: parking_lot::Mutex::default() }
+        let workers = Handle::try_current().map_or(1, |runtime| runtime.metrics().num_workers());
+        let append_lanes = (workers / WORKERS_PER_APPEND_LANE).clamp(1, APPEND_LANES_MAX);
+        Self {
+            dialer,
+            us,
+            directory,
+            rpc,
+            pings,
+            delays: Arc::default(),
+            lanes: parking_lot::Mutex::default(),
+            append_lanes,
+        }
     }
 
     async fn lane(&self, node: NodeId, kind: LaneId) -> Result<Arc<Lane>, PeerUnreachable> {
@@ -126,7 +151,7 @@ impl NodeTransport {
         let Some(address) = self.directory.get(node) else { return Ok(()) };
         self.rpc.secure(node, &address, &Handle::current()).await?;
         self.pings.secure(node, &address, liveness).await?;
-        for kind in LANES {
+        for kind in LaneId::all() {
             if self.plain_lane(node, kind).await.is_none() {
                 continue;
             }
@@ -141,7 +166,7 @@ impl NodeTransport {
 
     /// Returns true if this node is connected to the given node, and only over TLS.
     pub(crate) async fn is_secured(&self, node: NodeId) -> bool {
-        for kind in LANES {
+        for kind in LaneId::all() {
             if self.plain_lane(node, kind).await.is_some() {
                 return false;
             }
@@ -159,7 +184,9 @@ impl NodeTransport {
 
 impl PeerTransport for NodeTransport {
     fn open_session(&self, route: Route, lane: LaneKind) -> BoxFuture<'_, Result<Session, PeerUnreachable>> {
-        Box::pin(async move { self.lane(route.node, LaneId::of(route.kind, lane)).await?.open_session(route) })
+        Box::pin(
+            async move { self.lane(route.node, LaneId::of(route, lane, self.append_lanes)).await?.open_session(route) },
+        )
     }
 
     fn call(&self, route: Route, request: Bytes, deadline: Duration) -> BoxFuture<'_, Result<Bytes, PeerUnreachable>> {
@@ -177,5 +204,27 @@ impl PeerTransport for NodeTransport {
 
     fn extended(&self, timeout: Duration) -> Duration {
         self.delays.extended(timeout)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_cluster_config::ReplicaId;
+
+    use super::*;
+
+    #[test]
+    fn evenly_spaced_leaders_use_all_append_lanes() {
+        for spacing in [1, 3, 4, 9, 12, 192] {
+            let mut counts = HashMap::<LaneId, u32>::new();
+            for from in (0..100).map(|leader| ReplicaId(leader * spacing)) {
+                let route = Route { kind: GroupKind::Partition, from, to: ReplicaId(1), node: NodeId(2) };
+                *counts.entry(LaneId::of(route, LaneKind::Append, APPEND_LANES_MAX)).or_default() += 1;
+            }
+            assert!(
+                counts.len() == APPEND_LANES_MAX && counts.values().all(|count| *count >= 15),
+                "{spacing}: {counts:?}"
+            );
+        }
     }
 }
