@@ -37,8 +37,9 @@ RECORD_BYTES, REPLICAS, LIGHT_RATE, KAFKA_WARM_UP_SECONDS = 1024, 3, 1000, 60
 BACKLOG_AGE_SECONDS = 11
 # The loads of the case `curve`, in MB/s. Closer to a system's maximum, its latency would only show that the CPUs are saturated.
 CURVE_LOADS, CURVE_UP_TO = (2, 5, 10, 15, 20, 30, 40, 55, 70, 100, 150, 200, 300), 0.7
-# The optimizing compiler would take a core from the servers for most of a run.
-JAVA = ["java", "-Xmx2G", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
+# A JVM compiles its hot code, and starts to use the CPU's AES instructions, only after many seconds on busy cores.
+JAVA_WARM_UP_SECONDS = 20
+JAVA = ["java", "-Xmx2G", "-XX:+UseSerialGC"]
 
 
 @dataclass(frozen=True)
@@ -126,7 +127,8 @@ class Sweep:
         self.tool(system, "TopicCommand", f"--create --topic {name} {shape} {retention}")
         system.set_sync_delay(case.sync_ms)
         before = system.disk_counters()
-        phases = self.load(system, name, case, (0, (SECONDS + 1) // 2), (0, seconds), (LIGHT_RATE, SECONDS))
+        warm_up = JAVA_WARM_UP_SECONDS if case.client == "java" else (SECONDS + 1) // 2
+        phases = self.load(system, name, case, (0, warm_up), (0, seconds), (LIGHT_RATE, SECONDS))
         records, mb_per_s, light = sum(phase["messages"] for phase in phases), phases[1]["mb_per_s"], phases[2]
         stored_mb = records * RECORD_BYTES * REPLICAS / 1e6
         syncs, writes, written = ((now - then) / stored_mb for then, now in zip(before, system.disk_counters(), strict=True))
