@@ -103,6 +103,12 @@ pub trait Host: Debug + Send + Sync + 'static {
     /// permission. The error explains why no snapshot is available.
     fn look(&self) -> BoxFuture<'_, Result<Sight, String>>;
 
+    /// Like [`look`](Self::look), but may omit the partitions that have not changed since the last call. Only the
+    /// [`Watch`](crate::Watch) calls it.
+    fn look_at_changes(&self) -> BoxFuture<'_, Result<Sight, String>> {
+        self.look()
+    }
+
     /// Extends the timeout of a request to other nodes by the delays that the node has measured.
     fn extended(&self, timeout: Duration) -> Duration {
         timeout

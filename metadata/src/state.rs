@@ -64,6 +64,13 @@ pub struct TopicRow {
     pub moved: BTreeSet<u32>,
 }
 
+impl TopicRow {
+    /// The ids of its partitions.
+    pub fn partition_ids(&self) -> impl Iterator<Item = PartitionId> + '_ {
+        (0..).zip(&self.partitions).map(|(index, _)| PartitionId { topic: self.id, index })
+    }
+}
+
 /// A row as the store keeps it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Row {
@@ -473,6 +480,7 @@ mod archive;
 mod audit;
 mod authority;
 mod backup;
+mod differences;
 mod healing;
 mod invitations;
 pub(crate) mod levels;

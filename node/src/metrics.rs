@@ -96,9 +96,9 @@ fn collect_health(samples: &mut Samples, member: &Member) {
 }
 
 fn collect_storage(samples: &mut Samples, member: &Member) {
-    let (environment, status) = (member.replicas.environment(), member.versioned_status(None).status);
+    let environment = member.replicas.environment();
     let engine = environment.engine.stats();
-    let log_bytes = status.iter().flat_map(|status| status.replicas.iter()).map(|replica| replica.log_bytes).sum();
+    let log_bytes = member.replicas.statuses().log_bytes();
     let disk_size = member.disk_size_bytes().unwrap_or(0);
     for (metric, value) in [
         (&catalog::LOG_BYTES, log_bytes),

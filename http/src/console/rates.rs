@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quorate::{PartitionId, PartitionInfo, TopicId, TopicInfo};
+use quorate::{PartitionIndex, PartitionInfo, TopicId, TopicInfo};
 
 use super::snapshot::has_leader;
 
@@ -55,35 +55,31 @@ struct Filled {
 pub(super) struct Rates {
     begin: Option<Instant>,
     until: f64,
-    filled: HashMap<PartitionId, Filled>,
+    filled: HashMap<TopicId, HashMap<PartitionIndex, Filled>>,
     samples: VecDeque<Sample>,
     recent: HashMap<TopicId, Rate>,
 }
 
 impl Rates {
-    /// Records a sample. Internal topics are ignored.
+    /// Records a sample. Internal topics are ignored. Partitions that have not changed may be omitted.
     pub(super) fn take(&mut self, now: Instant, topics: &[TopicInfo]) {
         let begin = *self.begin.get_or_insert(now);
         let (from, until) = (self.until, now.saturating_duration_since(begin).as_secs_f64());
         let seconds = until - from;
-        let mut filled = HashMap::with_capacity(self.filled.len());
+        let mut filled = HashMap::with_capacity(topics.len());
         let mut written = Vec::new();
         for topic in topics.iter().filter(|topic| !topic.name.is_system()) {
             let mut rate = Rate::default();
-            for partition in &topic.partitions {
-                let id = PartitionId { topic: topic.id, index: partition.index };
-                // The end offset is unknown without a leader. Keep the last one, so that existing records are not
-                // counted as new later.
-                if !has_leader(partition) {
-                    filled.extend(self.filled.get(&id).map(|before| (id, *before)));
-                    continue;
-                }
+            let mut known = self.filled.remove(&topic.id).unwrap_or_default();
+            // The end offset is unknown without a leader. The last one stays, so that existing records are not counted
+            // as new later.
+            for partition in topic.partitions.iter().filter(|partition| has_leader(partition)) {
                 let now = Filled::of(partition);
-                if let Some(before) = self.filled.get(&id).filter(|_| seconds > 0.0) {
-                    rate = rate.and(now.since(*before).per(seconds));
+                if let Some(before) = known.insert(partition.index, now).filter(|_| seconds > 0.0) {
+                    rate = rate.and(now.since(before).per(seconds));
                 }
-                filled.insert(id, now);
             }
+            filled.insert(topic.id, known);
             written.push((topic.id, rate));
         }
         (self.filled, self.until) = (filled, until);
@@ -256,6 +252,18 @@ mod tests {
         let (mut rates, begin) = (Rates::default(), Instant::now());
         rates.take(begin, &[topic(1, "orders", 1_000, 0, 100_000)]);
         rates.take(begin + Duration::from_secs(1), &[topic(1, "orders", 1_100, 900, 20_000)]);
+        assert_eq!(rates.of(TopicId(1)), Rate { records: 100.0, bytes: 10_000.0 });
+    }
+
+    #[test]
+    fn a_partition_that_was_omitted_while_it_was_idle_is_remembered() {
+        let mut rates = Rates::default();
+        let begin = Instant::now();
+        let first = topic(1, "orders", 1_000, 0, 100_000);
+        let omitted = TopicInfo { partitions: Vec::new(), ..first.clone() };
+        for (second, topic) in (0..).zip([first, omitted, topic(1, "orders", 1_100, 0, 110_000)]) {
+            rates.take(begin + Duration::from_secs(second), &[topic]);
+        }
         assert_eq!(rates.of(TopicId(1)), Rate { records: 100.0, bytes: 10_000.0 });
     }
 

@@ -125,13 +125,12 @@ fn troubles(info: &ClusterInfo, conditions: &[Condition]) -> impl Iterator<Item 
 
 async fn look(watch: Weak<Watch>, host: Arc<dyn Host>) {
     loop {
-        let (looked, seen) = (Instant::now(), host.look().await);
+        let (looked, seen) = (Instant::now(), host.look_at_changes().await);
         let Some(watch) = watch.upgrade() else { return };
         match seen {
-            Ok(Sight { info, mut topics, conditions, moves, .. }) => {
+            Ok(Sight { info, topics, conditions, moves, .. }) => {
                 let (mut history, now_ms) = (watch.history.write(), now_ms());
                 history.rates.take(looked, &topics);
-                quorate_views::drop_leaders_without_majority(&info, &mut topics);
                 history.troubles.take(now_ms, troubles(&info, &conditions).map(|trouble| (trouble, 0)));
                 history.moves.take(now_ms, moves.iter().map(|of| (key(of), of.bytes_done)));
             }

@@ -146,7 +146,7 @@ impl MetadataState {
 
     /// The topics whose old records may exist only in the archive.
     pub fn tiered_topics(&self) -> impl Iterator<Item = &TopicRow> {
-        self.options.iter().filter(|(_, options)| options.is_tiered()).filter_map(|(id, _)| self.topic(*id))
+        self.topics_with(TopicOptions::is_tiered)
     }
 
     pub(super) fn check_tiering(&self, before: &TopicOptions, after: &TopicOptions) -> Result<(), MetadataRefusal> {

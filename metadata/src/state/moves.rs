@@ -28,9 +28,8 @@ impl MetadataState {
     /// Returns true if a replica id was already allocated and is neither placed in the partition nor being added to it.
     #[must_use]
     pub fn is_no_replica_of(&self, replica: ReplicaId, partition: PartitionId) -> bool {
-        let placed = self.replicas(partition).unwrap_or_default().iter().chain(self.known_move(partition));
         // Ids allocated after this state may belong to replicas that are still being added.
-        replica.0 < self.counters.replica && !placed.into_iter().any(|placed| placed.replica == replica)
+        replica.0 < self.counters.replica && !self.assignments(partition).any(|placed| placed.replica == replica)
     }
 
     /// Returns true if a replica is placed in a partition.
@@ -48,8 +47,13 @@ impl MetadataState {
     /// The number of replicas placed on a node.
     #[must_use]
     pub fn replicas_of(&self, node: NodeId) -> usize {
-        let placed = self.topics.values().flat_map(|topic| topic.partitions.iter().flatten());
-        placed.filter(|placed| placed.node == node).count()
+        let nodes_now =
+            |row: &MoveRow| Vec::from_iter(self.replicas(row.partition).into_iter().flatten().map(|at| at.node));
+        let count = |nodes: &[NodeId]| nodes.iter().filter(|other| **other == node).count();
+        // The counts assume that all reassignments are done.
+        let leaving: usize = self.moves.values().map(|row| count(&nodes_now(row))).sum();
+        let coming: usize = self.moves.values().map(|row| count(&nodes_after(&nodes_now(row), row))).sum();
+        (self.carried.by(node).replicas as usize + leaving).saturating_sub(coming)
     }
 
     fn known_move(&self, partition: PartitionId) -> Option<&Assignment> {
@@ -68,7 +72,14 @@ impl MetadataState {
         placed
     }
 
-    pub(super) fn replicas(&self, partition: PartitionId) -> Option<&[Assignment]> {
+    /// The replicas of a partition, followed by the one that a reassignment is adding.
+    pub fn assignments(&self, partition: PartitionId) -> impl Iterator<Item = &Assignment> {
+        self.replicas(partition).unwrap_or_default().iter().chain(self.known_move(partition))
+    }
+
+    /// The replicas of a partition, the preferred leader first.
+    #[must_use]
+    pub fn replicas(&self, partition: PartitionId) -> Option<&[Assignment]> {
         self.topics.get(&partition.topic)?.partitions.get(partition.index as usize).map(Vec::as_slice)
     }
 

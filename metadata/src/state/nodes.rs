@@ -104,9 +104,8 @@ impl MetadataState {
     /// Returns true if a node has a partition replica, or one is being reassigned to or from it.
     #[must_use]
     pub fn carries(&self, id: NodeId) -> bool {
-        let placed = self.topics.values().flat_map(|topic| topic.partitions.iter().flatten());
-        let moved = self.moves.values().flat_map(|row| row.add.iter().chain(row.drop.iter()));
-        placed.chain(moved).any(|assignment| assignment.node == id)
+        let mut moved = self.moves.values().flat_map(|row| row.add.iter().chain(row.drop.iter()));
+        self.replicas_of(id) > 0 || moved.any(|assignment| assignment.node == id)
     }
 
     /// Reserves the ids that a membership of the metadata group uses, so that they are never allocated. Returns the

@@ -60,7 +60,12 @@ impl MetadataState {
         self.options.get(&id).map_or(TopicOptions::EMPTY, |options| options)
     }
 
-    /// The same, in an allocation that each change replaces. It reveals even a change that was undone.
+    /// The topics on which any option is set, and whose options match.
+    pub fn topics_with(&self, matches: impl Fn(&TopicOptions) -> bool) -> impl Iterator<Item = &TopicRow> {
+        self.options.iter().filter(move |(_, options)| matches(options)).filter_map(|(id, _)| self.topic(*id))
+    }
+
+    /// The options of a topic, in an allocation that each change replaces. It reveals even a change that was undone.
     #[must_use]
     pub fn shared_topic_options(&self, id: TopicId) -> Option<&Arc<TopicOptions>> {
         self.options.get(&id)

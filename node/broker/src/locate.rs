@@ -50,7 +50,7 @@ fn find_in(state: &MetadataState, member: &Member, id: PartitionId) -> Result<Ar
     };
     let elsewhere = || {
         let message = format!("node {} has no replica of partition {}", member.identity.node, id.index);
-        ApiError::not_leader(message, member.peer_statuses.leader(id).node)
+        ApiError::not_leader(message, member.reported_leader(id))
     };
     // A replica that is being reassigned to this node may become leader before the metadata shows the reassignment as
     // complete.

@@ -188,14 +188,17 @@ impl Cluster {
         let clock = Arc::new(SharedClock::new(environment.clock, &environment.store));
         environment.clock = clock.clone();
         let delays = transport.delays.clone();
+        let space = environment.space.clone();
+        let replicas = Replicas::new(environment);
+        let peer_statuses = PeerStatusTable::new(delays.clone(), replicas.partition_changes.clone());
         let member = Arc::new(Member {
             is_new: metadata.state().node(identity.node).is_none(),
             indexing: parking_lot::Mutex::default(),
             key_placements: parking_lot::Mutex::default(),
             identity,
-            space: environment.space.clone(),
+            space,
             config,
-            replicas: Replicas::new(environment),
+            replicas,
             journal,
             erasure_checks: Arc::new(Semaphore::new(ERASURE_CHECKS_MAX)),
             net: self.net.clone(),
@@ -207,7 +210,7 @@ impl Cluster {
             is_current: AtomicBool::new(false),
             cleaner: Cleaner::default(),
             has_caught_up: AtomicBool::new(false),
-            peer_statuses: PeerStatusTable::new(delays.clone()),
+            peer_statuses,
             peer_details: PeerDetails::new(),
             clock,
             detector: FailureDetector::new(delays),
@@ -219,7 +222,7 @@ impl Cluster {
             elections: AtomicU64::new(0),
             began: Instant::now(),
             producer_ids: Mutex::new(0..0),
-            cached_status: parking_lot::Mutex::default(),
+            counts: parking_lot::Mutex::default(),
         });
         assert!(self.member.set(member.clone()).is_ok(), "a node joins its cluster once");
         member

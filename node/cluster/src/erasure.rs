@@ -132,7 +132,7 @@ async fn check(member: Arc<Member>, partition: PartitionId, index: u64) -> io::R
 /// Returns false, or an error if this node's replica of the partition, or of any partition, has failed.
 fn wait_unless_failed(member: &Member, partition: Option<PartitionId>) -> io::Result<bool> {
     let replicas = member.replicas.statuses();
-    let mut failed = replicas.iter().filter(|replica| replica.role == ReplicaRole::Failed);
+    let mut failed = replicas.failed().filter(|replica| replica.role == ReplicaRole::Failed);
     match failed.any(|replica| partition.is_none_or(|id| id == replica.partition)) {
         true => Err(io::Error::other("a replica has failed, and must be repaired first; see `quorate cluster health`")),
         false => Ok(false),

@@ -10,7 +10,6 @@ use std::{
     time::Duration,
 };
 
-use parking_lot::MutexGuard;
 use quorate_cluster_config::{NodeConfig, NodeId, PartitionId, TopicId};
 use quorate_log_engine::JournalOptions;
 use quorate_raft::{DiskSpace, MetadataReplica};
@@ -24,16 +23,15 @@ use crate::{
     budget::Budget,
     certificates::Certificates,
     health::{
-        checked_keys::CheckedKeys, clocks::SharedClock, conditions::TaskConditions, failure_detector::FailureDetector,
-        liveness::Liveness, peer_details::PeerDetails, peer_status::PeerStatusTable,
+        checked_keys::CheckedKeys, clocks::SharedClock, cluster_view::ClusterView, conditions::TaskConditions,
+        counts::Counts, failure_detector::FailureDetector, liveness::Liveness, node_status::NodeStatus,
+        peer_details::PeerDetails, peer_status::PeerStatusTable,
     },
     identity::Identity,
-    peers::{Delays, Dialer, Directory, Keyring, NodeStatus, NodeTransport, RpcPool, VersionedStatus},
+    peers::{Delays, Dialer, Directory, Keyring, NodeTransport, RpcPool},
     registry::{Cleaner, Replicas},
 };
 
-/// The time for which this node caches its status.
-const STATUS_AGE_MAX: Duration = Duration::from_millis(450);
 /// The time that new partitions wait for a node that is up but has not responded recently: more than two pings.
 const MISSED_WAIT: Duration = Duration::from_millis(400);
 const MISSED_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -100,15 +98,8 @@ pub struct Member {
     /// The time at which this node became active in the cluster, since startup.
     pub began: Instant,
     pub(crate) producer_ids: Mutex<Range<u64>>,
-    pub(crate) cached_status: parking_lot::Mutex<CachedStatus>,
-}
-
-/// The status that this node last published.
-#[derive(Debug, Default)]
-pub(crate) struct CachedStatus {
-    at: Option<Instant>,
-    version: u64,
-    status: Option<NodeStatus>,
+    /// The counts of partitions by their health, as of the last request for them.
+    pub(crate) counts: parking_lot::Mutex<Counts>,
 }
 
 impl Member {
@@ -118,42 +109,22 @@ impl Member {
         self.identity.is_formed_closed() && self.metadata.state().unchanged_anonymous().is_some()
     }
 
-    pub(crate) fn status(&self) -> NodeStatus {
-        let mut status = NodeStatus {
+    /// Returns the current state of all replicas, as far as this node knows it.
+    pub fn view(&self) -> ClusterView {
+        let own = NodeStatus {
             node: self.identity.node,
             low_on_disk: self.space.is_low(),
             levels: self.replicas.environment().levels,
             replicas: self.replicas.statuses(),
         };
-        status.shorten();
-        status
+        let mut nodes = self.peer_statuses.up();
+        nodes.insert(own.node, Arc::new(own));
+        ClusterView { state: self.metadata.state(), nodes }
     }
 
-    /// Returns this node's status for other nodes. It is cached briefly, since all nodes poll it often. The status
-    /// itself is omitted if the caller already has this version.
-    pub fn versioned_status(&self, known: Option<u64>) -> VersionedStatus {
-        let cached = self.cached_status();
-        let version = cached.version;
-        VersionedStatus { version, status: cached.status.as_ref().filter(|_| known != Some(version)).cloned() }
-    }
-
-    /// Reads the cached status without copying it.
-    pub(crate) fn with_status<T>(&self, look: impl FnOnce(&NodeStatus) -> T) -> Option<T> {
-        self.cached_status().status.as_ref().map(look)
-    }
-
-    fn cached_status(&self) -> MutexGuard<'_, CachedStatus> {
-        let mut cached = self.cached_status.lock();
-        if cached.at.is_none_or(|at| at.elapsed() >= STATUS_AGE_MAX) {
-            let status = self.status();
-            cached.at = Some(Instant::now());
-            if cached.status.as_ref() != Some(&status) {
-                // Random, so that no version is ever reused, not even after a restart.
-                cached.version = rand::random();
-                cached.status = Some(status);
-            }
-        }
-        cached
+    /// Returns the other node that leads a partition, according to the reports of the other nodes.
+    pub fn reported_leader(&self, partition: PartitionId) -> Option<NodeId> {
+        self.peer_statuses.leader(&self.metadata.state(), partition).node
     }
 
     /// Returns the key of this node and the known keys of the other nodes.

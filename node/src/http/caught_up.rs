@@ -13,20 +13,13 @@
 //! replicas. Neither the removal nor the rebuild depends on readiness.
 
 use std::{
-    collections::BTreeMap,
-    sync::{
-        Arc,
-        atomic::Ordering::{Acquire, Release},
-    },
+    sync::atomic::Ordering::{Acquire, Release},
     time::Duration,
 };
 
-use quorate_cluster_config::{NodeId, PartitionId};
+use quorate_cluster_config::NodeId;
 use quorate_metadata::{Leaving, MetadataState};
-use quorate_node_cluster::{
-    Member,
-    peers::{NodeStatus, ReplicaStatus},
-};
+use quorate_node_cluster::{Member, peers::ReplicaStatus};
 use quorate_protocol::ReplicaRole;
 use quorate_raft::GroupMembers;
 
@@ -50,7 +43,6 @@ pub(super) async fn missing(member: &Member) -> Option<String> {
     {
         return Some(why);
     }
-    let others = member.peer_statuses.up();
     // Nothing lags in a quiet cluster, even if no leader can send entries to this node.
     if let Some(why) = unreached(member) {
         return Some(why);
@@ -70,12 +62,15 @@ pub(super) async fn missing(member: &Member) -> Option<String> {
         return Some(why);
     }
     let own = member.replicas.statuses();
-    match lagging(&own, &others, member.began.elapsed()) {
+    let view = member.view();
+    let uptime = member.began.elapsed();
+    let lags = |own: &&ReplicaStatus| lags(own, view.replicas(own.partition).map(|(_, other)| other), uptime);
+    match own.iter().filter(lags).count() {
         0 => {
             member.has_caught_up.store(true, Release);
             None
         }
-        count => Some(format!("{count} of {} replicas have not caught up with a leader yet", own.len())),
+        count => Some(format!("{count} of {} replicas have not caught up with a leader yet", own.count())),
     }
 }
 
@@ -158,35 +153,26 @@ pub(super) fn is_requested(query: Option<&str>) -> bool {
     query.is_some_and(|query| query.split('&').any(asks))
 }
 
-/// Counts the replicas that are behind their leader's recent commit position. For a while after startup, replicas without a
-/// leader also count. `others` contains the statuses of the other nodes.
-fn lagging(own: &[ReplicaStatus], others: &[Arc<NodeStatus>], uptime: Duration) -> usize {
-    let mut leaders: BTreeMap<PartitionId, &ReplicaStatus> = BTreeMap::new();
-    let all = own.iter().chain(others.iter().flat_map(|status| status.replicas.iter()));
-    for leader in all.filter(|replica| replica.role == ReplicaRole::Leader) {
-        let newest = leaders.entry(leader.partition).or_insert(leader);
-        if leader.term > newest.term {
-            *newest = leader;
-        }
-    }
+/// Returns true if a replica is behind its leader's recent commit position. For a while after startup, a replica without a
+/// leader also lags. `others` are the known replicas of its partition.
+fn lags<'a>(replica: &'a ReplicaStatus, others: impl Iterator<Item = &'a ReplicaStatus>, uptime: Duration) -> bool {
+    let leaders = others.chain([replica]).filter(|other| other.role == ReplicaRole::Leader);
     let required =
         |leader: &ReplicaStatus| if uptime < SETTLING_TIME { leader.high_watermark } else { leader.settled_offset };
-    let has_caught_up = |replica: &&ReplicaStatus| match replica.role {
-        ReplicaRole::Failed | ReplicaRole::Unknown => false,
+    match replica.role {
+        ReplicaRole::Failed | ReplicaRole::Unknown => true,
         // The replica is still being added, so no majority depends on it yet.
-        ReplicaRole::Learner => true,
+        ReplicaRole::Learner => false,
         ReplicaRole::Leader | ReplicaRole::Follower | ReplicaRole::Candidate => {
-            let leader = leaders.get(&replica.partition);
-            leader.map_or(uptime >= LEADERS_WAIT, |leader| replica.log_end_offset >= required(leader))
+            let leader = leaders.max_by_key(|leader| leader.term);
+            leader.map_or(uptime < LEADERS_WAIT, |leader| replica.log_end_offset < required(leader))
         }
-    };
-    own.len() - own.iter().filter(has_caught_up).count()
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_cluster_config::{ReplicaId, TopicId};
-    use quorate_metadata::LEVELS;
+    use quorate_cluster_config::{PartitionId, ReplicaId, TopicId};
 
     use super::*;
 
@@ -207,14 +193,16 @@ mod tests {
         }
     }
 
-    fn node(node: u64, replicas: Vec<ReplicaStatus>) -> Arc<NodeStatus> {
-        Arc::new(NodeStatus { node: NodeId(node), low_on_disk: false, levels: LEVELS, replicas: Arc::new(replicas) })
+    fn lagging(own: &[ReplicaStatus], others: &[ReplicaStatus], uptime: Duration) -> usize {
+        own.iter()
+            .filter(|own| lags(own, others.iter().filter(|other| other.partition == own.partition), uptime))
+            .count()
     }
 
     #[test]
     fn a_replica_has_caught_up_if_it_has_what_its_newest_leader_had_committed() {
         use ReplicaRole::{Candidate, Failed, Follower, Leader, Learner};
-        let others = [node(2, vec![replica(1, Leader, 3, 10)]), node(3, vec![replica(1, Leader, 2, 20)])];
+        let others = [replica(1, Leader, 3, 10), replica(1, Leader, 2, 20)];
         let lags = |own| lagging(&[own], &others, SETTLING_TIME) == 1;
         assert!(!lags(replica(1, Follower, 3, 10)) && lags(replica(1, Follower, 3, 9)));
         assert!(lags(replica(1, Failed, 3, 10)), "it has failed");
@@ -227,7 +215,7 @@ mod tests {
     #[test]
     fn after_a_quick_restart_a_replica_needs_the_records_that_it_has_missed() {
         let leader = ReplicaStatus { settled_offset: 8, ..replica(1, ReplicaRole::Leader, 3, 10) };
-        let others = [node(2, vec![leader])];
+        let others = [leader];
         let own = [replica(1, ReplicaRole::Follower, 3, 8)];
         assert_eq!([Duration::ZERO, SETTLING_TIME].map(|uptime| lagging(&own, &others, uptime)), [1, 0]);
     }
@@ -235,7 +223,7 @@ mod tests {
     #[test]
     fn a_partition_that_gets_no_leader_keeps_the_node_from_being_ready_only_for_a_while() {
         use ReplicaRole::{Candidate, Failed, Follower, Leader};
-        let others = [node(2, vec![replica(1, Leader, 3, 10)])];
+        let others = [replica(1, Leader, 3, 10)];
         let own = [replica(1, Follower, 3, 9), replica(2, Candidate, 1, 0), replica(3, Failed, 1, 0)];
         assert_eq!([SETTLING_TIME, LEADERS_WAIT].map(|uptime| lagging(&own, &others, uptime)), [3, 2]);
     }

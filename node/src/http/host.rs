@@ -10,6 +10,8 @@ use quorate_node_broker::{
     Broker,
     auth::{login_mark, session_key},
 };
+use quorate_node_cluster::Member;
+use quorate_protocol::TopicInfo;
 use quorate_protocol::scram::ScramError;
 use tokio::{runtime::Handle, sync::watch};
 
@@ -22,6 +24,23 @@ pub(super) struct NodeHost {
     /// The node's main runtime.
     pub(super) main: Handle,
     pub(super) stopping: watch::Receiver<bool>,
+}
+
+impl NodeHost {
+    async fn sight(&self, topics: fn(&Member) -> Vec<TopicInfo>) -> Result<Sight, String> {
+        let member = self.broker.cluster.member().ok_or("the node is not part of a cluster yet")?;
+        let tasks = member.tasks(0, |_, _| true).await.map_err(|error| error.message)?;
+        let machines = self.broker.cluster.machines(member).into_iter().map(|(node, machine)| {
+            (node, Machine { version: machine.version, disk_available_bytes: machine.disk_available_bytes })
+        });
+        Ok(Sight {
+            info: member.cluster_info(|_, _| true),
+            topics: topics(member),
+            conditions: member.conditions(),
+            moves: tasks.moves,
+            machines: machines.collect(),
+        })
+    }
 }
 
 impl Host for NodeHost {
@@ -79,16 +98,14 @@ impl Host for NodeHost {
     }
 
     fn look(&self) -> BoxFuture<'_, Result<Sight, String>> {
-        Box::pin(async {
-            let member = self.broker.cluster.member().ok_or("the node is not part of a cluster yet")?;
-            let tasks = member.tasks(0, |_, _| true).await.map_err(|error| error.message)?;
-            let (_, topics) = member.look_at_topics(&member.metadata.state(), |_| true);
-            let (info, conditions) = (member.cluster_info(|_, _| true), member.conditions());
-            let machines = self.broker.cluster.machines(member).into_iter().map(|(node, machine)| {
-                (node, Machine { version: machine.version, disk_available_bytes: machine.disk_available_bytes })
-            });
-            Ok(Sight { info, topics, conditions, moves: tasks.moves, machines: machines.collect() })
-        })
+        Box::pin(self.sight(|member| {
+            let state = member.metadata.state();
+            member.look_at_topics(&state, state.topics().map(|topic| topic.id)).1
+        }))
+    }
+
+    fn look_at_changes(&self) -> BoxFuture<'_, Result<Sight, String>> {
+        Box::pin(self.sight(Member::look_at_changes))
     }
 
     fn stopping(&self) -> BoxFuture<'_, ()> {

@@ -5,8 +5,7 @@ use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 use quorate::Lag;
 use quorate_cluster_config::{PartitionId, TopicId, visible};
 use quorate_node_broker::{Broker, coordinators::Committed};
-use quorate_node_cluster::{Member, peers::ReplicaStatus};
-use quorate_protocol::ReplicaRole;
+use quorate_node_cluster::{LedSize, Member};
 use tokio::runtime::Handle;
 
 use super::{catalog, samples::Samples};
@@ -16,17 +15,10 @@ pub(crate) const SERIES_MAX: usize = 9_500;
 /// The timeout for collecting committed offsets from the coordinators.
 const OFFSETS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The size of the partitions of a topic that this node leads.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct TopicSize {
-    records: u64,
-    bytes: u64,
-}
-
 /// The series of one scrape.
 #[derive(Debug, Default)]
 pub(super) struct TopicSeries {
-    topics: Vec<(String, TopicSize)>,
+    topics: Vec<(String, LedSize)>,
     /// Group, topic, partition, and the lag.
     lags: Vec<([String; 3], u64)>,
     /// Records that were deleted before a group had read them.
@@ -40,16 +32,15 @@ impl TopicSeries {
     /// Waits for the coordinators, so it must not run on a thread of the runtime.
     pub(super) fn take(broker: &Broker, member: &Arc<Member>) -> Self {
         let state = member.metadata.state();
-        let own = member.replicas.statuses();
-        let mut retained: BTreeMap<PartitionId, Range<u64>> = BTreeMap::new();
-        let others = member.peer_statuses.up();
-        for replica in own.iter().chain(others.iter().flat_map(|status| status.replicas.iter())) {
-            let range = retained.entry(replica.partition).or_default();
-            *range = range.start.max(replica.log_start_offset)..range.end.max(replica.high_watermark);
-        }
         let offsets = broker.coordinators.committed(member, SERIES_MAX);
         let offsets = Handle::current().block_on(async { tokio::time::timeout(OFFSETS_TIMEOUT, offsets).await });
         let mut offsets = offsets.unwrap_or_default();
+        let view = member.view();
+        let mut retained: BTreeMap<PartitionId, Range<u64>> = BTreeMap::new();
+        for (_, replica) in offsets.offsets.iter().flat_map(|(_, partition, _)| view.replicas(*partition)) {
+            let range = retained.entry(replica.partition).or_default();
+            *range = range.start.max(replica.log_start_offset)..range.end.max(replica.high_watermark);
+        }
         let unsettled =
             offsets.offsets.iter().filter(|(_, id, offset)| retained.get(id).is_some_and(|range| *offset != range.end));
         let ends = Handle::current().block_on(member.record_ends(unsettled.map(|(_, id, _)| *id).collect()));
@@ -62,7 +53,7 @@ impl TopicSeries {
             }
         }
         let name = |topic| state.topic(topic).map(|row| row.name.to_string());
-        Self { beyond_end, ..Self::of(name, sizes(&own), &offsets, &retained) }
+        Self { beyond_end, ..Self::of(name, member.replicas.led_sizes(), &offsets, &retained) }
     }
 
     /// Returns the number of further series that the limit allows.
@@ -86,11 +77,11 @@ impl TopicSeries {
     /// `retained` has the offsets that each partition holds.
     fn of(
         name: impl Fn(TopicId) -> Option<String>,
-        sizes: BTreeMap<TopicId, TopicSize>,
+        sizes: BTreeMap<TopicId, LedSize>,
         committed: &Committed,
         retained: &BTreeMap<PartitionId, Range<u64>>,
     ) -> Self {
-        let mut topics: Vec<(String, TopicSize)> =
+        let mut topics: Vec<(String, LedSize)> =
             sizes.into_iter().filter_map(|(topic, size)| Some((name(topic)?, size))).collect();
         let mut lags: Vec<([String; 3], u64)> = (committed.offsets.iter())
             .filter_map(|(group, partition, offset)| {
@@ -116,17 +107,6 @@ impl TopicSeries {
     }
 }
 
-/// Sums the partitions that this node leads, by topic.
-fn sizes(own: &[ReplicaStatus]) -> BTreeMap<TopicId, TopicSize> {
-    let mut topics: BTreeMap<TopicId, TopicSize> = BTreeMap::new();
-    for leader in own.iter().filter(|replica| replica.role == ReplicaRole::Leader) {
-        let topic = topics.entry(leader.partition.topic).or_default();
-        topic.records += leader.high_watermark.saturating_sub(leader.log_start_offset);
-        topic.bytes += leader.log_bytes;
-    }
-    topics
-}
-
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
@@ -139,7 +119,7 @@ mod tests {
         let group = |number| (Name::parse(&format!("group-{number:05}")).unwrap(), partition, 30);
         let gone = (Name::parse("old").unwrap(), PartitionId { topic: TopicId(2), index: 0 }, 7);
         let committed = Committed { offsets: (0..groups).map(group).chain([gone]).collect(), left_out: 3 };
-        let sizes = BTreeMap::from([(TopicId(1), TopicSize { records: 50, bytes: 900 })]);
+        let sizes = BTreeMap::from([(TopicId(1), LedSize { partitions: 1, records: 50, bytes: 900 })]);
         let name = |topic| (topic == TopicId(1)).then(|| "orders".to_owned());
         TopicSeries::of(name, sizes, &committed, &BTreeMap::from([(partition, 35..42)]))
     }

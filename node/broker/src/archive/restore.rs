@@ -273,7 +273,7 @@ impl Builder<'_> {
 /// Counts the partitions of a restore that have a leader. A majority of their replicas has the whole log.
 pub(super) fn available_partitions(member: &Member, row: &RestoreRow) -> usize {
     let partitions = (0..).zip(&row.replicas).map(|(index, _)| PartitionId { topic: row.topic, index });
-    partitions.filter(|id| find_led(member, *id).is_ok() || member.peer_statuses.leader(*id).node.is_some()).count()
+    partitions.filter(|id| find_led(member, *id).is_ok() || member.reported_leader(*id).is_some()).count()
 }
 
 /// Ends the restores of which all partitions are available, as the metadata leader.

@@ -50,15 +50,11 @@ impl ArchiveService {
             member.set_notice("archive_damaged", damage.map(|damage| format!("in the archive, {damage}; {advice}")));
 
             let mut turns = Vec::new();
-            if is_enabled && state.tiered_topics().next().is_some() {
-                for replica in member.replicas.all_running().iter() {
-                    let GroupId::Partition(partition) = replica.raft().group_id() else { continue };
-                    let options = state.topic_options(partition.topic);
-                    if options.is_tiered() {
-                        let local = Retention { time: options.local_time(), bytes: options.local_bytes() };
-                        turns.push(self.turn(&member, (partition, replica.clone()), local, results.remove(&partition)));
-                    }
-                }
+            for replica in member.replicas.running_in(state.tiered_topics().filter(|_| is_enabled)) {
+                let GroupId::Partition(partition) = replica.raft().group_id() else { continue };
+                let options = state.topic_options(partition.topic);
+                let local = Retention { time: options.local_time(), bytes: options.local_bytes() };
+                turns.push(self.turn(&member, (partition, replica), local, results.remove(&partition)));
             }
             let turns: Vec<_> = stream::iter(turns).buffer_unordered(TIERED_AT_ONCE).collect().await;
             results = turns.into_iter().flatten().collect();

@@ -140,7 +140,7 @@ async fn send(member: &Arc<Member>, records: &[AuditRecord]) -> Result<(), PeerF
         Err(PeerFailure::NotPartitionLeader(hint)) => hint,
         other => return other,
     };
-    let leader = hint.or_else(|| member.peer_statuses.leader(partition(member).ok()?).node);
+    let leader = hint.or_else(|| member.reported_leader(partition(member).ok()?));
     let leader = leader.filter(|node| *node != member.identity.node).ok_or(PeerFailure::NotPartitionLeader(None))?;
     member.rpc.append_audit(leader, records, MAJORITY_TIMEOUT).await
 }

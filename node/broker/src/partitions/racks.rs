@@ -3,22 +3,18 @@
 //! The leader sends a client to a follower, and that follower keeps serving it, under the same rule: the follower is in
 //! sync with the leader. Each decides from its own replica and the last statuses of the other nodes.
 
-use std::sync::Arc;
-
 use quorate_cluster_config::{NodeId, PartitionId};
-use quorate_metadata::{Assignment, MetadataState};
-use quorate_node_cluster::{Member, peers::ReplicaStatus};
+use quorate_metadata::Assignment;
+use quorate_node_cluster::{ClusterView, Member, peers::ReplicaStatus};
 use quorate_protocol::ReplicaRole;
 
 /// The replicas as this node sees them, for one request of a client in a rack.
 #[derive(Debug)]
 pub struct RackView {
     us: NodeId,
-    state: Arc<MetadataState>,
+    view: ClusterView,
     /// The nodes in the rack that the client can reach, except those that are about to stop.
     nearby: Vec<NodeId>,
-    /// The replicas of the nodes that are up, each list sorted by id.
-    statuses: Vec<(NodeId, Arc<Vec<ReplicaStatus>>)>,
 }
 
 /// The state of a follower on this node that may serve a client in its rack.
@@ -41,18 +37,16 @@ impl RackView {
         let in_rack = state.nodes().filter(|node| node.place.rack.as_ref().is_some_and(|own| own.as_str() == rack));
         let staying = in_rack.filter(|node| !node.drained && node.leaving.is_none()).map(|node| node.id);
         let nearby: Vec<NodeId> = staying.filter(|node| is_reachable(*node)).collect();
-        (!nearby.is_empty()).then(|| Self::of(member, state, nearby))
+        (!nearby.is_empty()).then(|| Self::of(member, nearby))
     }
 
     /// Returns the view for a client that reads this node's own replicas, in whichever rack.
     pub fn of_this_node(member: &Member) -> Self {
-        Self::of(member, member.metadata.state(), vec![member.identity.node])
+        Self::of(member, vec![member.identity.node])
     }
 
-    fn of(member: &Member, state: Arc<MetadataState>, nearby: Vec<NodeId>) -> Self {
-        let us = member.identity.node;
-        let others = member.peer_statuses.up().into_iter().map(|status| (status.node, status.replicas.clone()));
-        Self { us, state, nearby, statuses: others.chain([(us, member.replicas.statuses())]).collect() }
+    fn of(member: &Member, nearby: Vec<NodeId>) -> Self {
+        Self { us: member.identity.node, view: member.view(), nearby }
     }
 
     /// Returns the follower from which the client should read at `offset`, instead of the leader on this node.
@@ -88,16 +82,11 @@ impl RackView {
     }
 
     fn placed(&self, id: PartitionId) -> &[Assignment] {
-        let placed = self.state.topic(id.topic).and_then(|topic| topic.partitions.get(id.index as usize));
-        placed.map_or(&[], Vec::as_slice)
+        self.view.state().replicas(id).unwrap_or_default()
     }
 
     fn replicas(&self, id: PartitionId) -> impl Iterator<Item = (NodeId, &ReplicaStatus)> {
-        self.placed(id).iter().filter_map(|placed| {
-            let (_, statuses) = self.statuses.iter().find(|(node, _)| *node == placed.node)?;
-            let at = statuses.binary_search_by_key(&placed.replica, |status| status.replica).ok()?;
-            Some((placed.node, &statuses[at]))
-        })
+        self.placed(id).iter().filter_map(|placed| Some((placed.node, self.view.replica(placed)?)))
     }
 }
 

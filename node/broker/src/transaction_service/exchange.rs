@@ -235,7 +235,7 @@ impl TransactionService {
         let known = self.leaders.lock().get(&id).copied();
         known.or_else(|| {
             let found = find_led(member, id).map_or_else(|error| error.leader, |_| Some(member.identity.node));
-            let found = found.or_else(|| member.peer_statuses.leader(id).node);
+            let found = found.or_else(|| member.reported_leader(id));
             self.correct_leader(id, found);
             found
         })

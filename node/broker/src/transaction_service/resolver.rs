@@ -66,12 +66,7 @@ impl TransactionService {
         let mut add = |partition, number, producer_id, epoch| {
             open.insert((number, partition), Marker { number, producer_id, epoch, commit: false })
         };
-        for replica in member
-            .replicas
-            .all_running()
-            .iter()
-            .filter(|replica| !replica.open_transactions().is_empty() && replica.check_leader().is_ok())
-        {
+        for replica in member.replicas.in_transactions().iter().filter(|replica| replica.check_leader().is_ok()) {
             let GroupId::Partition(partition) = replica.raft().group_id() else { continue };
             for transaction in replica.open_transactions() {
                 add(partition, transaction.number, transaction.producer_id, transaction.epoch);

@@ -5,7 +5,10 @@ use std::{collections::BTreeMap, sync::Arc};
 use quorate_cluster_config::{NodeId, PartitionId};
 use quorate_metadata::{MetadataState, Placed, USAGE_MAX_PERCENT};
 
-use crate::{Member, peers::NodeStatus};
+use crate::{
+    Member,
+    health::{cluster_view::ClusterView, node_status::NodeStatus},
+};
 
 /// A partition is expected to grow to its retention size, but at most by this factor. Many stay far below the default size.
 const GROWTH_FACTOR_MAX: u64 = 16;
@@ -27,23 +30,18 @@ impl Disk {
 }
 
 impl Member {
-    /// Returns the disks of those of these nodes that have reported their free space. It assumes that all have the reserve of this one.
-    pub(crate) fn disks(&self, statuses: &[Arc<NodeStatus>]) -> BTreeMap<NodeId, Disk> {
+    /// Returns the disks of the nodes that are up and have reported their free space. It assumes that all have the reserve of this one.
+    pub(crate) fn disks(&self, view: &ClusterView) -> BTreeMap<NodeId, Disk> {
         let disk = |status: &Arc<NodeStatus>| {
             let available = match status.node == self.identity.node {
                 true => self.disk_available_bytes()?,
                 false => self.peer_details.machines.read().get(&status.node)?.disk_available_bytes?,
             };
-            let stored = status.replicas.iter().map(|replica| replica.log_bytes).fold(0, u64::saturating_add);
+            let stored = status.replicas.log_bytes();
             let capacity = stored.saturating_add(available).saturating_sub(self.space.reserve());
             Some((status.node, Disk { stored, capacity }))
         };
-        statuses.iter().filter_map(disk).collect()
-    }
-
-    /// Returns the statuses of the nodes that are up, including this one.
-    pub(crate) fn statuses(&self) -> Vec<Arc<NodeStatus>> {
-        self.peer_statuses.up().into_iter().chain([Arc::new(self.status())]).collect()
+        view.nodes.values().filter_map(disk).collect()
     }
 }
 

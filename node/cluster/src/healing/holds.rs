@@ -1,9 +1,6 @@
 //! The reasons for which rebuilds and rejoins wait.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_cluster_config::{NodeId, PartitionId};
 use quorate_metadata::{MetadataState, Placed};
@@ -12,7 +9,8 @@ use quorate_raft::WallClock;
 use super::disks::Disk;
 use crate::{
     Cluster, Member,
-    peers::{Fitness, NodeStatus, ReplicaStatus, Vitals},
+    health::cluster_view::ClusterView,
+    peers::{Fitness, ReplicaStatus, Vitals},
 };
 
 pub(super) const WHILE_PAUSED: &str = "healing is paused; see `quorate cluster healing resume`";
@@ -22,8 +20,7 @@ pub(super) struct Outlook<'a> {
     pub(super) state: &'a MetadataState,
     pub(super) vitals: BTreeMap<NodeId, Vitals>,
     pub(super) disks: BTreeMap<NodeId, Disk>,
-    /// The statuses of the nodes that are up.
-    pub(super) statuses: Vec<Arc<NodeStatus>>,
+    pub(super) view: ClusterView,
     pub(super) has_mixed_builds: bool,
     pub(super) now_ms: i64,
 }
@@ -31,12 +28,12 @@ pub(super) struct Outlook<'a> {
 impl<'a> Outlook<'a> {
     pub(super) fn of(cluster: &Cluster, member: &Member, state: &'a MetadataState) -> Self {
         let builds: BTreeSet<String> = cluster.machines(member).into_values().map(|machine| machine.version).collect();
-        let statuses = member.statuses();
+        let view = member.view();
         Self {
             state,
             vitals: member.vitals(),
-            disks: member.disks(&statuses),
-            statuses,
+            disks: member.disks(&view),
+            view,
             has_mixed_builds: builds.len() > 1,
             now_ms: member.clock.now_ms(),
         }
@@ -48,7 +45,7 @@ impl<'a> Outlook<'a> {
 
     /// Returns the partitions that have such a replica.
     pub(super) fn partitions_with(&self, is_such: impl Fn(&&ReplicaStatus) -> bool) -> BTreeSet<PartitionId> {
-        let replicas = self.statuses.iter().flat_map(|status| status.replicas.iter());
+        let replicas = self.view.nodes.values().flat_map(|status| status.replicas.iter());
         replicas.filter(is_such).map(|replica| replica.partition).collect()
     }
 
@@ -116,7 +113,7 @@ pub(super) fn widespread(state: &MetadataState, fitness: impl Iterator<Item = (N
     if unfit(&nodes) < 2 {
         return None;
     }
-    let placed = state.placed();
+    let placed = if state.healing().rebuilds.is_empty() { Vec::new() } else { state.placed() };
     for rebuilt in
         state.healing().rebuilds.keys().filter(|node| !placed.iter().any(|placed| can_be_rebuilt(placed, *node)))
     {

@@ -1,6 +1,9 @@
 //! Admits a damaged node under new IDs, if the cluster can do without its data.
 
-use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 use quorate_cluster_config::{NodeId, NodeKey};
 use quorate_metadata::{HealingChange, MetadataCommand, PeersRow};
@@ -120,7 +123,7 @@ fn hold(member: &Member, outlook: &Outlook<'_>, old: NodeId) -> Option<String> {
             && replica.detail.is_none()
             && outlook.fitness(replica.node).stores_records()
     };
-    member.look_at_topics(outlook.state, |_| true).1.iter().find_map(|topic| {
+    member.look_at_topics(&Arc::new(outlook.state.clone()), outlook.state.topics().map(|topic| topic.id)).1.iter().find_map(|topic| {
         let needs_it = |(partition, placed): &(&PartitionInfo, &Vec<_>)| {
             // A replica that is still being added follows those that are placed.
             let intact = partition.replicas.iter().take(placed.len()).filter(is_intact).count();

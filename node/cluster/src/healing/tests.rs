@@ -4,7 +4,6 @@ mod disks;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
     time::Duration,
 };
 
@@ -21,7 +20,7 @@ use super::{
     holds::Outlook,
     verdict::{Evidence, Verdict, can_rely_on, slowness},
 };
-use crate::peers::{Fitness, NodeStatus, Vitals};
+use crate::peers::{Fitness, Vitals};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PARTITION_BYTES: u64 = 100;
@@ -32,10 +31,10 @@ struct Cluster {
     state: MetadataState,
     vitals: BTreeMap<NodeId, Vitals>,
     has_mixed_builds: bool,
+    view: crate::ClusterView,
     partition_bytes: u64,
     /// The nodes whose disks would be full even without their replicas.
     without_capacity: Vec<u64>,
-    statuses: Vec<Arc<NodeStatus>>,
     controller: Controller,
     disk_balance: DiskBalance,
     messages: String,
@@ -98,7 +97,7 @@ impl Cluster {
             let outlook = Outlook {
                 disks: self.vitals.iter().filter(|(_, vitals)| vitals.fitness != Fitness::Down).map(disk).collect(),
                 state: &self.state,
-                statuses: self.statuses.clone(),
+                view: self.view.clone(),
                 vitals: self.vitals.clone(),
                 has_mixed_builds: self.has_mixed_builds,
                 now_ms: 5,

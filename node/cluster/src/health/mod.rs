@@ -2,9 +2,16 @@
 
 pub(crate) mod checked_keys;
 pub(crate) mod clocks;
+pub(crate) mod cluster_view;
 pub(crate) mod conditions;
+pub(crate) mod counts;
 pub(crate) mod failure_detector;
 pub(crate) mod fitness;
 pub(crate) mod liveness;
+pub(crate) mod node_status;
+pub(crate) mod partition_changes;
 pub(crate) mod peer_details;
 pub(crate) mod peer_status;
+pub(crate) mod status_log;
+#[cfg(test)]
+mod tests;

@@ -1,23 +1,18 @@
 //! The last status and the last report of each other node.
 
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Arc, OnceLock,
-        atomic::{
-            AtomicU64,
-            Ordering::{Acquire, Release},
-        },
-    },
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::RwLock;
 use quorate_cluster_config::{NodeId, PartitionId, ReplicaId};
-use quorate_protocol::ReplicaRole;
+use quorate_metadata::MetadataState;
 use tokio::time::Instant;
 
-use crate::peers::{Delays, LeaderHint, NodeReport, NodeStatus, ReplicaStatus, VersionedStatus};
+use super::{
+    cluster_view::newest_leader,
+    node_status::{NodeStatus, ReplicaStatuses},
+    partition_changes::PartitionChanges,
+};
+use crate::peers::{Delays, LeaderHint, NodeReport, Removed, StatusChanges, StatusMessage, VersionedStatus};
 
 /// The time without a response after which a node counts as down.
 const DOWN_AFTER: Duration = Duration::from_secs(2);
@@ -33,25 +28,15 @@ struct LastStatus {
     requested: Instant,
     /// The time at which the node counts as down, unless it responds again.
     down_at: Instant,
+    /// The version of the last response, and that of the last one with all offsets.
     version: u64,
+    version_with_offsets: u64,
     status: Arc<NodeStatus>,
-    /// The places of its replicas, sorted by partition. After a leader change, clients ask for all of them at once.
-    by_partition: OnceLock<Vec<(PartitionId, usize)>>,
 }
 
 impl LastStatus {
     fn is_up(&self) -> bool {
         Instant::now() < self.down_at
-    }
-
-    fn replicas_of(&self, partition: PartitionId) -> impl Iterator<Item = &ReplicaStatus> {
-        let places = self.by_partition.get_or_init(|| {
-            let mut places: Vec<_> = self.status.replicas.iter().map(|replica| replica.partition).zip(0..).collect();
-            places.sort_unstable();
-            places
-        });
-        let places = &places[places.partition_point(|(of, _)| *of < partition)..];
-        places.iter().take_while(move |(of, _)| *of == partition).map(|(_, at)| &self.status.replicas[*at])
     }
 }
 
@@ -69,15 +54,14 @@ pub(crate) struct Reported {
 #[derive(Debug, Default)]
 pub struct PeerStatusTable {
     statuses: RwLock<BTreeMap<NodeId, LastStatus>>,
-    /// The number of times that a node has reported a change in the replicas that it leads.
-    elected: AtomicU64,
+    changes: Arc<PartitionChanges>,
     reports: RwLock<BTreeMap<NodeId, Reported>>,
     delays: Arc<Delays>,
 }
 
 impl PeerStatusTable {
-    pub(crate) fn new(delays: Arc<Delays>) -> Self {
-        Self { delays, ..Self::default() }
+    pub(crate) fn new(delays: Arc<Delays>, changes: Arc<PartitionChanges>) -> Self {
+        Self { delays, changes, ..Self::default() }
     }
 
     fn down_after(&self, node: NodeId) -> Duration {
@@ -94,11 +78,6 @@ impl PeerStatusTable {
         self.read().get(&node).map(|last| read(last.requested, &last.status))
     }
 
-    /// Returns a counter that changes whenever a node reports that it leads different partitions, or in another term.
-    pub(crate) fn elected(&self) -> u64 {
-        self.elected.load(Acquire)
-    }
-
     /// Returns the time of a node's last status response.
     pub(crate) fn last_heard(&self, node: NodeId) -> Option<Instant> {
         self.read().get(&node).map(|last| last.at)
@@ -112,20 +91,22 @@ impl PeerStatusTable {
     }
 
     /// Returns the newest leader of a partition, as reported by the nodes that are up.
-    pub fn leader(&self, partition: PartitionId) -> LeaderHint {
+    pub(crate) fn leader(&self, state: &MetadataState, partition: PartitionId) -> LeaderHint {
         let statuses = self.read();
-        let up = || statuses.values().filter(|last| last.is_up());
-        let replicas = up().flat_map(|last| last.replicas_of(partition).map(|replica| (last.status.node, replica)));
-        let hints = replicas.filter_map(|(node, replica)| {
-            let node = if replica.role == ReplicaRole::Leader { Some(node) } else { replica.leader };
-            node.filter(|leader| up().any(|last| last.status.node == *leader)).map(|node| (replica.term, node))
-        });
-        hints.max().map(|(epoch, node)| LeaderHint { epoch, node: Some(node) }).unwrap_or_default()
+        let up = |node: NodeId| statuses.get(&node).filter(|last| last.is_up());
+        let replicas = state.assignments(partition);
+        let replicas = replicas.filter_map(|at| Some((at.node, up(at.node)?.status.replicas.get(at.replica)?)));
+        newest_leader(replicas, |node| up(node).is_some())
     }
 
     /// Returns the last statuses of the nodes that are up.
-    pub fn up(&self) -> Vec<Arc<NodeStatus>> {
-        self.read().values().filter(|last| last.is_up()).map(|last| last.status.clone()).collect()
+    pub(crate) fn up(&self) -> BTreeMap<NodeId, Arc<NodeStatus>> {
+        let now = Instant::now();
+        self.read()
+            .iter()
+            .filter(|(_, last)| now < last.down_at)
+            .map(|(node, last)| (*node, last.status.clone()))
+            .collect()
     }
 
     /// Returns the last reports of the nodes that are up. Nodes of older builds send none.
@@ -139,44 +120,68 @@ impl PeerStatusTable {
         self.reports.write().insert(node, reported);
     }
 
-    pub(crate) fn version(&self, node: NodeId) -> Option<u64> {
-        self.read().get(&node).map(|last| last.version)
+    /// Returns the version after which a poll asks for changes.
+    pub(crate) fn version(&self, node: NodeId, with_offsets: bool) -> Option<u64> {
+        self.read().get(&node).map(|last| if with_offsets { last.version_with_offsets } else { last.version })
     }
 
     fn read(&self) -> parking_lot::RwLockReadGuard<'_, BTreeMap<NodeId, LastStatus>> {
         self.statuses.read()
     }
 
-    /// Saves a node's response: either a new status, or a confirmation that the last one is unchanged.
-    pub(crate) fn take(&self, node: NodeId, requested: Instant, response: VersionedStatus) {
+    /// Saves the response of an older build: either all statuses, or a confirmation that the last ones are unchanged.
+    pub(crate) fn take_whole(&self, node: NodeId, requested: Instant, response: VersionedStatus) {
+        let VersionedStatus { version, status } = response;
+        let unchanged = || {
+            let statuses = self.read();
+            let NodeStatus { low_on_disk, levels, .. } =
+                *statuses.get(&node).filter(|last| last.version == version)?.status;
+            let status = StatusMessage { node, low_on_disk, levels, replicas: Vec::new() };
+            Some(StatusChanges { version, status, removed: Removed::Listed(Vec::new()) })
+        };
+        let whole = status.map(|status| StatusChanges { version, status, removed: Removed::AllOthers });
+        if let Some(changes) = whole.or_else(unchanged) {
+            self.take(node, requested, changes, true);
+        }
+    }
+
+    /// Saves a node's response to a request for changes. The requests to one node must not overlap.
+    pub(crate) fn take(&self, node: NodeId, requested: Instant, changes: StatusChanges, with_offsets: bool) {
+        let StatusChanges { version, status: message, removed } = changes;
+        if message.node != node {
+            return;
+        }
         let at = Instant::now();
         let down_at = at + self.down_after(node);
-        let version = response.version;
         let mut statuses = self.statuses.write();
-        match response.status {
-            Some(status) if status.node == node => {
-                let status = Arc::new(status);
-                let by_partition = OnceLock::new();
-                let last = LastStatus { at, requested, down_at, version, status: status.clone(), by_partition };
-                let before = statuses.insert(node, last);
-                if before.is_none_or(|before| !leaders(&before.status).eq(leaders(&status))) {
-                    self.elected.fetch_add(1, Release);
-                }
-            }
-            Some(_) => {}
-            None => {
-                if let Some(last) = statuses.get_mut(&node).filter(|last| last.version == version) {
-                    last.at = at;
-                    last.requested = requested;
-                    last.down_at = down_at;
-                }
+        let last = statuses.remove(&node);
+        let is_complete = with_offsets || removed == Removed::AllOthers;
+        let version_with_offsets =
+            last.as_ref().filter(|_| !is_complete).map_or(version, |last| last.version_with_offsets);
+        // The previous status is dropped first, so that its memory is changed in place unless a reader has it.
+        let mut replicas = last.map(|last| last.status.replicas.clone()).unwrap_or_default();
+        let removed = match removed {
+            Removed::Listed(removed) => removed,
+            Removed::AllOthers => missing(&replicas, &message),
+        };
+        for replica in removed {
+            self.changes.note(replicas.remove(replica).as_ref(), None);
+        }
+        for status in message.replicas {
+            let before = replicas.get(status.replica);
+            if before != Some(&status) {
+                // A reader that takes this note waits for the lock before it sees any status.
+                self.changes.note(before, Some(&status));
+                replicas.insert(status);
             }
         }
+        let status = Arc::new(NodeStatus { node, low_on_disk: message.low_on_disk, levels: message.levels, replicas });
+        statuses.insert(node, LastStatus { at, requested, down_at, version, version_with_offsets, status });
     }
 }
 
-/// Returns the leader replicas, with their terms.
-fn leaders(status: &NodeStatus) -> impl Iterator<Item = (ReplicaId, u64)> {
-    let leaders = status.replicas.iter().filter(|replica| replica.role == ReplicaRole::Leader);
-    leaders.map(|leader| (leader.replica, leader.term))
+/// Returns the known replicas that a message with all replicas lacks.
+fn missing(known: &ReplicaStatuses, all: &StatusMessage) -> Vec<ReplicaId> {
+    let is_missing = |replica: &ReplicaId| all.replicas.binary_search_by_key(replica, |status| status.replica).is_err();
+    known.iter().map(|status| status.replica).filter(is_missing).collect()
 }

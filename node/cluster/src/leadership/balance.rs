@@ -13,15 +13,12 @@ use std::{
 
 use futures::future::join_all;
 use quorate_cluster_config::{GroupId, NodeId, PartitionId, ReplicaId, TopicName};
-use quorate_metadata::prefer_leaders;
+use quorate_metadata::{MetadataState, prefer_leaders};
 use quorate_protocol::ReplicaRole;
 use quorate_raft::{PartitionReplica, every};
 
 use super::transfer::{LAG_MAX, Resignation, STILL_LEADS};
-use crate::{
-    Member,
-    peers::{Fitness, ReplicaStatus},
-};
+use crate::{Member, peers::Fitness};
 
 /// The interval of the loop.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -40,17 +37,60 @@ const YOUNG_FOR: usize = 10;
 /// The time without a new topic after which coordinators move to even out other partitions. A move interrupts Kafka's group members.
 const COORDINATORS_STAY_FOR: Duration = Duration::from_secs(30);
 
-/// The inputs of the preferred leaders: the nodes that may lead, the end of the applied metadata, and the first log index of the
-/// topics that are left out.
-type Outlook = (Vec<NodeId>, u64, u64);
+/// The preferred leaders, with the inputs from which they were computed.
+struct Preferred {
+    state: Arc<MetadataState>,
+    /// The nodes that may lead.
+    eligible: Vec<NodeId>,
+    /// The log index at which the newest of the included topics was created.
+    newest_topic: Option<u64>,
+    leaders: BTreeMap<PartitionId, NodeId>,
+}
+
+/// A leader replica on this node.
+struct Led {
+    partition: PartitionId,
+    since: Instant,
+}
+
+/// The leader replicas on this node. They are visited only after a change of roles or of the preferred leaders.
+#[derive(Default)]
+struct Leaders {
+    /// The version of the statuses at the last change of a role.
+    version: Option<u64>,
+    all: BTreeMap<ReplicaId, Led>,
+    /// Those whose preferred leader is on another node; `None` if they must be searched again.
+    misplaced: Option<Vec<ReplicaId>>,
+}
+
+impl Leaders {
+    fn update(&mut self, member: &Member) {
+        let (version, statuses) = member.replicas.with_status_log(|log| (log.state_version(), log.replicas().clone()));
+        if self.version.replace(version) == Some(version) {
+            return;
+        }
+        let led = statuses.iter().filter(|status| status.role == ReplicaRole::Leader).map(|status| {
+            let since = self.all.get(&status.replica).map_or_else(Instant::now, |led| led.since);
+            (status.replica, Led { partition: status.partition, since })
+        });
+        self.all = led.collect();
+        self.misplaced = None;
+    }
+
+    fn misplaced(&mut self, us: NodeId, preferred: &Preferred) -> impl Iterator<Item = (ReplicaId, &Led)> {
+        let is_misplaced = |led: &Led| preferred.leaders.get(&led.partition).is_some_and(|node| *node != us);
+        let search = || self.all.iter().filter(|(_, led)| is_misplaced(led)).map(|(replica, _)| *replica).collect();
+        self.misplaced.get_or_insert_with(search).iter().filter_map(|replica| Some((*replica, self.all.get(replica)?)))
+    }
+}
 
 /// Transfers the leadership of partitions that other nodes should lead, until this node stops.
 pub(crate) async fn balance_leadership(member: Arc<Member>) {
     let (mut seen, mut applied_ends) = ((Vec::new(), Instant::now()), VecDeque::new());
-    let mut preferred_before: Option<(Outlook, BTreeMap<PartitionId, NodeId>)> = None;
-    let mut led_since: BTreeMap<ReplicaId, Instant> = BTreeMap::new();
+    let mut preferred_before: Option<Preferred> = None;
+    let mut leaders = Leaders::default();
     let mut resignation: Option<Resignation> = None;
-    let (mut turn, mut statuses_before) = (0_usize, Arc::default());
+    let mut turn = 0_usize;
     let mut newest_topic = (None, Instant::now());
     let mut ticks = every(INTERVAL);
     loop {
@@ -71,13 +111,7 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
         }
         applied_ends.push_front(applied_end);
         applied_ends.truncate(YOUNG_FOR);
-        // The statuses are the same allocation while nothing changes, so an idle node visits no replica.
-        let statuses = member.replicas.statuses();
-        let led = || statuses.iter().filter(|status| status.role == ReplicaRole::Leader);
-        if !Arc::ptr_eq(&std::mem::replace(&mut statuses_before, statuses.clone()), &statuses) {
-            let since_when = |replica: ReplicaId| led_since.get(&replica).copied().unwrap_or_else(Instant::now);
-            led_since = led().map(|status| (status.replica, since_when(status.replica))).collect();
-        }
+        leaders.update(&member);
         let Some(us) = state.node(member.identity.node) else { continue };
         // A node whose storage does not work cannot wait for transfers: see `healing/monitor.rs`.
         let is_unfit = (Fitness::NoArchive..=Fitness::Full).contains(&member.healing.fitness());
@@ -100,34 +134,51 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
             }
         }
         let young_from = applied_ends.back().copied().filter(|_| !to_lead_nothing).unwrap_or(applied_end);
-        let outlook = (eligible, applied_end, young_from);
-        let preferred = match preferred_before.take() {
-            Some((before, preferred)) if before == outlook => preferred,
-            _ => prefer(&member, young_from).await,
+        let newest_included = match newest_topic.0 {
+            Some(newest) if newest >= young_from => {
+                state.topics().map(|topic| topic.created_at).filter(|created_at| *created_at < young_from).max()
+            }
+            newest => newest,
         };
+        let still_holds = |before: &Preferred| {
+            before.eligible == eligible
+                && before.newest_topic == newest_included
+                && state.has_same_placement(&before.state)
+        };
+        let preferred = match preferred_before.take().filter(still_holds) {
+            Some(preferred) => preferred,
+            None => {
+                leaders.misplaced = None;
+                let leaders = prefer(&member, young_from).await;
+                Preferred { state: state.clone(), eligible, newest_topic: newest_included, leaders }
+            }
+        };
+        let preferred = &*preferred_before.insert(preferred);
         if to_lead_nothing {
-            resignation.get_or_insert_default().advance(&member, us, &member.replicas.leading(), &preferred).await;
-            preferred_before = Some((outlook, preferred));
+            resignation
+                .get_or_insert_default()
+                .advance(&member, us, &member.replicas.leading(), &preferred.leaders)
+                .await;
             continue;
         }
         let groups = state
             .topic_named(&TopicName::consumer_groups())
             .filter(|_| newest_topic.1.elapsed() < COORDINATORS_STAY_FOR);
         let staying = groups.filter(|topic| {
-            led().filter(|status| status.partition.topic == topic.id).count()
-                <= topic.partitions.len().div_ceil(outlook.0.len().max(1))
+            member.replicas.led_sizes().get(&topic.id).map_or(0, |size| size.partitions)
+                <= topic.partitions.len().div_ceil(preferred.eligible.len().max(1))
         });
-        let is_due = |status: &&ReplicaStatus| {
-            preferred.get(&status.partition).is_some_and(|node| {
-                *node != us.id
-                    && member.fitness_of(*node) == Fitness::Fit
-                    && !member.is_indexing(*node, GroupId::Partition(status.partition))
-            }) && state.move_of(status.partition).is_none()
-                && staying.is_none_or(|topic| topic.id != status.partition.topic)
-                && led_since.get(&status.replica).is_some_and(|since| since.elapsed() >= HELD_MIN)
+        let is_due = |led: &Led| {
+            preferred.leaders.get(&led.partition).is_some_and(|node| {
+                member.fitness_of(*node) == Fitness::Fit
+                    && !member.is_indexing(*node, GroupId::Partition(led.partition))
+            }) && state.move_of(led.partition).is_none()
+                && staying.is_none_or(|topic| topic.id != led.partition.topic)
+                && led.since.elapsed() >= HELD_MIN
         };
-        let due = led().filter(is_due).filter_map(|status| member.replicas.running(status.replica));
-        let mut moves = better_led_elsewhere(&member, due, &preferred);
+        let due = leaders.misplaced(us.id, preferred).filter(|(_, led)| is_due(led));
+        let due = due.filter_map(|(replica, _)| member.replicas.running(replica));
+        let mut moves = better_led_elsewhere(&member, due, &preferred.leaders);
         // Rotate the starting point, so that followers that always lag do not block the others.
         let from = turn % moves.len().max(1);
         moves.rotate_left(from);
@@ -141,7 +192,6 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
             tracing::debug!(group = %replica.raft().group_id(), %to, moved, "leadership transfer finished");
         }))
         .await;
-        preferred_before = Some((outlook, preferred));
     }
 }
 
@@ -170,9 +220,9 @@ pub(super) fn better_led_elsewhere(
     let state = member.metadata.state();
     let statuses = member.peer_statuses.up();
     let ready = |node: NodeId, replica: ReplicaId| {
-        let fit = statuses.iter().filter(|status| status.node == node && !status.low_on_disk);
-        fit.filter_map(|status| status.replica(replica))
-            .any(|status| status.role == ReplicaRole::Follower && status.failure.is_none())
+        let status =
+            statuses.get(&node).filter(|status| !status.low_on_disk).and_then(|status| status.replicas.get(replica));
+        status.is_some_and(|status| status.role == ReplicaRole::Follower && status.failure.is_none())
     };
     let better = led.filter_map(|replica| {
         let GroupId::Partition(id) = replica.raft().group_id() else { return None };

@@ -6,14 +6,13 @@
 //! [`Rank`], and each node has a limited number of elections in progress.
 
 use std::{
-    cell::OnceCell,
     collections::{BTreeSet, HashMap},
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
 use futures::future::join_all;
-use quorate_cluster_config::{NodeId, PartitionId, ReplicaId};
+use quorate_cluster_config::{NodeId, ReplicaId};
 use quorate_protocol::ReplicaRole;
 use quorate_raft::{Ballot, PartitionReplica, RaftReplica, Role, Watcher, last_tick};
 use tokio::time::Instant;
@@ -21,8 +20,12 @@ use tokio::time::Instant;
 use super::ranking::{self, Rank, is_electable};
 use crate::{
     Member,
-    peers::{Delays, NodeStatus},
-    registry::schedule::{Due, RoundRobin},
+    health::{
+        node_status::NodeStatus,
+        partition_changes::{Changed, Reader},
+    },
+    peers::Delays,
+    registry::schedule::{CHECKS_PER_ROUND_MAX, Due, RoundRobin},
 };
 
 /// The interval of the loop while all partitions have leaders. When the suspects change, it runs immediately.
@@ -91,8 +94,8 @@ struct Elections {
     /// The replicas that are checked in every iteration: see [`is_settled`].
     unsettled: BTreeSet<ReplicaId>,
     due: Due,
-    /// The inputs of the last check: the change counters of the failure detector and of the reported leaders.
-    outlook: Option<(u64, u64)>,
+    /// The change counter of the failure detector at the last check.
+    detector_changes: Option<u64>,
     heartbeats: RoundRobin,
     suspects_before: Vec<NodeId>,
     /// For each node, the last time that one of its replicas stood to replace a leader that was gone.
@@ -124,8 +127,8 @@ impl Elections {
             watched: HashMap::new(),
             unsettled: BTreeSet::new(),
             due: Due::new(Watcher::Elections),
-            outlook: None,
-            heartbeats: RoundRobin::new(HEARTBEAT),
+            detector_changes: None,
+            heartbeats: RoundRobin::new(HEARTBEAT, usize::MAX),
             suspects_before: Vec::new(),
             progress: HashMap::new(),
         }
@@ -145,16 +148,20 @@ impl Elections {
 
     /// Finds the replicas whose leaders are gone. Checks only those for which the result may have changed.
     fn check(&mut self, member: &Member) {
-        let outlook = (*member.detector.changed().borrow(), member.peer_statuses.elected());
+        let detector_changes = Some(*member.detector.changed().borrow());
+        let has_same_suspects = std::mem::replace(&mut self.detector_changes, detector_changes) == detector_changes;
         let mut due = self.due.take(&member.replicas, std::time::Instant::now()).all();
         due.extend(&self.unsettled);
-        if self.outlook.replace(outlook) != Some(outlook) {
-            due.extend(member.replicas.all_running().iter().map(|replica| replica.raft().id()));
+        match member.replicas.partition_changes.take(Reader::Elections) {
+            Changed::Listed(partitions) if has_same_suspects => {
+                let replicas = partitions.into_iter().flat_map(|partition| member.replicas.running_of(partition));
+                due.extend(replicas.map(|replica| replica.raft().id()));
+            }
+            _ => due.extend(member.replicas.all_running().iter().map(|replica| replica.raft().id())),
         }
-        let led = Led::default();
         for id in due {
             match member.replicas.running(id) {
-                Some(replica) => self.check_replica(member, replica.raft(), &led),
+                Some(replica) => self.check_replica(member, replica.raft()),
                 None => {
                     self.watched.remove(&id);
                     self.unsettled.remove(&id);
@@ -165,7 +172,7 @@ impl Elections {
 
     /// Determines whether the leader of a replica is gone. Also makes a local leader reject proposals while it cannot
     /// reach a majority.
-    fn check_replica(&mut self, member: &Member, replica: &RaftReplica, led: &Led) {
+    fn check_replica(&mut self, member: &Member, replica: &RaftReplica) {
         let (us, now) = (member.identity.node, Instant::now());
         let watch = self.watched.entry(replica.id()).or_insert_with(|| Watch::new(replica, None, &member.delays, now));
         if !replica.is_current(&watch.ballot) {
@@ -180,7 +187,7 @@ impl Elections {
         let leader = ballot.node().filter(|_| ballot.is_elected());
         let report = leader.map(|node| report_of(member, node, ballot, watch.since));
         watch.doubt = if report == Some(Report::DoesNotLead) { watch.doubt.or(Some(now)) } else { None };
-        if is_gone(member, replica.id(), watch, led) {
+        if is_gone(member, replica.id(), watch) {
             watch.gone.get_or_insert(now);
         } else {
             (watch.gone, watch.rank) = (None, None);
@@ -249,12 +256,14 @@ impl Elections {
         .await;
     }
 
-    /// Spreads the heartbeats of all leaders over [`HEARTBEAT`], and skips nine in ten of those that seem unnecessary.
+    /// Spreads the heartbeats of all leaders over [`HEARTBEAT`], and skips most of those that seem unnecessary: nine in ten, and
+    /// more on a node with many replicas.
     async fn send_heartbeats(&mut self, member: &Member) {
         let groups = member.replicas.all_running();
+        let chance = 0.1 / groups.len().div_ceil(CHECKS_PER_ROUND_MAX).max(1) as f64;
         for replica in self.heartbeats.take(groups.len(), std::time::Instant::now()).map(|at| &groups[at]) {
             if replica.raft().status().role == Role::Leader
-                && (rand::random_ratio(1, 10) || !followers_are_current(member, replica))
+                && (rand::random_bool(chance) || !followers_are_current(member, replica))
             {
                 replica.raft().heartbeat().await;
             }
@@ -311,7 +320,7 @@ fn followers_are_current(member: &Member, leader: &PartitionReplica) -> bool {
     let ours = (leader.term(), leader.log_start_offset(), leader.high_watermark());
     let is_current = |(replica, node): (&ReplicaId, &NodeId)| {
         let reported = |_, status: &NodeStatus| {
-            status.replica(*replica).map(|of| (of.term, of.log_start_offset, of.high_watermark))
+            status.replicas.get(*replica).map(|of| (of.term, of.log_start_offset, of.high_watermark))
         };
         *replica == leader.raft().id() || member.peer_statuses.with_status(*node, reported).flatten() == Some(ours)
     };
@@ -320,7 +329,7 @@ fn followers_are_current(member: &Member, leader: &PartitionReplica) -> bool {
 }
 
 /// Returns true if the replica's leader is gone, as far as this node knows, and the replica may stand for election.
-fn is_gone(member: &Member, replica: ReplicaId, watch: &Watch, led: &Led) -> bool {
+fn is_gone(member: &Member, replica: ReplicaId, watch: &Watch) -> bool {
     let Watch { ballot, since, doubt, .. } = watch;
     let (us, known) = (member.identity.node, since.elapsed());
     if !is_electable(member, replica, ballot) || !matches!(ballot.role, Role::Follower | Role::Candidate) {
@@ -333,7 +342,7 @@ fn is_gone(member: &Member, replica: ReplicaId, watch: &Watch, led: &Led) -> boo
     let lost = ballot.node().is_some_and(lost);
     if !ballot.is_elected() {
         // An election is under way, or has failed.
-        return lost || known >= watch.election_timeout && !led.has_leader(member, replica, ballot);
+        return lost || known >= watch.election_timeout && !has_leader(member, replica, ballot);
     }
     if ballot.candidate() == replica {
         // This replica led before its node was restarted.
@@ -385,7 +394,7 @@ fn report_of(member: &Member, node: NodeId, ballot: &Ballot, since: Instant) -> 
     // A starved node is also late in updating its status.
     let current_from = since + member.delays.with_round_trips_to(node, STATUS_AFTER, NOTICE_ROUND_TRIPS);
     let report = |requested: Instant, status: &NodeStatus| {
-        let leader = status.replica(ballot.candidate());
+        let leader = status.replicas.get(ballot.candidate());
         match leader.is_some_and(|known| known.role == ReplicaRole::Leader && known.term >= ballot.term()) {
             true => Report::Leads,
             false if requested < current_from => Report::Nothing,
@@ -395,26 +404,24 @@ fn report_of(member: &Member, node: NodeId, ballot: &Ballot, since: Instant) -> 
     member.peer_statuses.with_status(node, report).unwrap_or(Report::Nothing)
 }
 
-/// The highest term in which a live node leads each partition. Built at most once per check: with many elections in
-/// progress, searching all statuses for each of them would be quadratic.
-#[derive(Debug, Default)]
-struct Led(OnceCell<HashMap<PartitionId, u64>>);
-
-impl Led {
-    /// Returns true if a live node leads the partition in the ballot's term or later, although this replica has not
-    /// heard from it yet.
-    fn has_leader(&self, member: &Member, replica: ReplicaId, ballot: &Ballot) -> bool {
-        let Some(partition) = member.replicas.partition_of(replica) else { return false };
-        let led = self.0.get_or_init(|| {
-            let (suspects, up, mut led) = (member.detector.suspects(), member.peer_statuses.up(), HashMap::new());
-            let live = up.iter().filter(|status| !suspects.contains(&status.node));
-            let replicas = live.flat_map(|status| status.replicas.iter());
-            for leader in replicas.filter(|known| known.role == ReplicaRole::Leader) {
-                let term = led.entry(leader.partition).or_default();
-                *term = leader.term.max(*term);
-            }
-            led
-        });
-        led.get(&partition).is_some_and(|term| *term >= ballot.term())
-    }
+/// Returns true if another live node leads the partition in the ballot's term or later, although this replica has not
+/// heard from it yet.
+fn has_leader(member: &Member, replica: ReplicaId, ballot: &Ballot) -> bool {
+    let Some(partition) = member.replicas.partition_of(replica) else { return false };
+    let state = member.metadata.state();
+    let suspects = member.detector.suspects();
+    // Either the replica or the metadata may know of a newer membership.
+    let voters = ballot.voters.iter().map(|(voter, node)| (*voter, *node));
+    let mut others = voters.chain(state.assignments(partition).map(|placed| (placed.replica, placed.node)));
+    others.any(|(other, node)| {
+        let leads = |_, status: &NodeStatus| {
+            status
+                .replicas
+                .get(other)
+                .is_some_and(|known| known.role == ReplicaRole::Leader && known.term >= ballot.term())
+        };
+        !suspects.contains(&node)
+            && member.peer_statuses.is_up(node)
+            && member.peer_statuses.with_status(node, leads) == Some(true)
+    })
 }

@@ -99,7 +99,7 @@ impl Member {
     /// Returns the leader of each partition, and the node of its first replica.
     fn leaders_of(&self, partitions: &BTreeSet<PartitionId>) -> BTreeMap<PartitionId, (Option<NodeId>, NodeId)> {
         let wanted: BTreeSet<_> = partitions.iter().map(|partition| partition.topic).collect();
-        let (_, topics) = self.look_at_topics(&self.metadata.state(), |topic| wanted.contains(&topic));
+        let (_, topics) = self.look_at_topics(&self.metadata.state(), wanted);
         let topics: BTreeMap<_, _> = topics.into_iter().map(|topic| (topic.id, topic.partitions)).collect();
         let known = partitions.iter().filter_map(|partition| {
             let info = topics.get(&partition.topic)?.get(partition.index as usize)?;

@@ -7,14 +7,15 @@ use std::{
 };
 
 use futures::future::join_all;
-use quorate_cluster_config::{GroupId, NodeId, PartitionId, ReplicaId};
+use quorate_cluster_config::{NodeId, PartitionId, ReplicaId};
 use quorate_raft::{Ballot, LogTail, Role};
 use tarpc::client::RpcError;
 use tokio::time::timeout;
 
 use crate::{
     Member,
-    peers::{Fitness, NodeStatus, within},
+    health::node_status::NodeStatus,
+    peers::{Fitness, within},
 };
 
 /// The timeout for the other nodes to report their log tails, and the round trips that it allows in addition.
@@ -122,7 +123,8 @@ fn has_intact_peer(member: &Member, ballot: &Ballot) -> bool {
     let suspects = member.detector.suspects();
     let mut live = ballot.voters.iter().filter(|(_, node)| **node != member.identity.node && !suspects.contains(node));
     live.any(|(voter, node)| {
-        let is_damaged = |_, status: &NodeStatus| status.replica(*voter).is_some_and(|known| known.failure.is_some());
+        let is_damaged =
+            |_, status: &NodeStatus| status.replicas.get(*voter).is_some_and(|known| known.failure.is_some());
         member.peer_statuses.with_status(*node, is_damaged) != Some(true)
     })
 }
@@ -130,16 +132,15 @@ fn has_intact_peer(member: &Member, ballot: &Ballot) -> bool {
 impl Member {
     /// Returns this node's log tails for these partitions; `None` where it has no electable replica.
     pub(crate) fn log_tails(&self, partitions: &[PartitionId]) -> Vec<Option<LogTail>> {
-        let mut tails: HashMap<GroupId, Option<LogTail>> =
-            partitions.iter().map(|partition| (GroupId::Partition(*partition), None)).collect();
-        for replica in self.replicas.all_running().iter().map(|replica| replica.raft()) {
-            if let Some(tail) = tails.get_mut(&replica.group_id())
-                && is_electable(self, replica.id(), &replica.ballot())
-            {
-                *tail = Some(replica.log_tail()).max(*tail);
-            }
-        }
-        partitions.iter().map(|partition| *tails.get(&GroupId::Partition(*partition))?).collect()
+        let tail = |partition: &PartitionId| {
+            let replicas = self.replicas.running_of(*partition);
+            let replicas = replicas.iter().map(|replica| replica.raft());
+            replicas
+                .filter(|replica| is_electable(self, replica.id(), &replica.ballot()))
+                .map(|replica| replica.log_tail())
+                .max()
+        };
+        partitions.iter().map(tail).collect()
     }
 }
 

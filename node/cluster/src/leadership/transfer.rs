@@ -57,8 +57,7 @@ impl Member {
         };
         let follows = |node: NodeId, voter: ReplicaId| match replica.group_id() {
             GroupId::Partition(_) => self.peer_statuses.with_status(node, |_, status| {
-                let known = status.replicas.binary_search_by_key(&voter, |known| known.replica);
-                let known = known.ok().map(|at| &status.replicas[at]);
+                let known = status.replicas.get(voter);
                 !status.low_on_disk
                     && known.is_some_and(|known| known.role == ReplicaRole::Follower && known.failure.is_none())
             }),

@@ -9,11 +9,7 @@ use quorate_metadata::MetadataState;
 use quorate_protocol::Condition;
 
 use super::{certificate_expiry, exposure};
-use crate::{
-    Member, open_files,
-    peers::{NodeReport, NodeStatus},
-    planner::removals,
-};
+use crate::{Member, health::node_status::ReplicaStatuses, open_files, peers::NodeReport, planner::removals};
 
 /// The kind of condition under which a node rejects appends, but still serves reads and trims.
 const DISK_FULL: &str = "disk_full";
@@ -148,7 +144,7 @@ impl Member {
 
     fn replicas_failed(&self) -> Option<Condition> {
         let state = self.metadata.state();
-        let (failed, all) = self.with_status(|status| failed(status, &state))?;
+        let (failed, all) = failed(&self.replicas.statuses(), &state);
         let Failed { partition, reason, count } = failed?;
         let topic =
             state.topic(partition.topic).map_or_else(|| partition.topic.to_string(), |row| row.name.to_string());
@@ -184,11 +180,11 @@ struct Failed {
 }
 
 /// Returns the failed replicas, if any, and whether all replicas of the node have failed.
-fn failed(status: &NodeStatus, state: &MetadataState) -> (Option<Failed>, bool) {
-    let failed = status.replicas.iter().filter_map(|replica| Some((replica.partition, replica.failure.as_ref()?)));
+fn failed(statuses: &ReplicaStatuses, state: &MetadataState) -> (Option<Failed>, bool) {
+    let failed = statuses.failed().filter_map(|replica| Some((replica.partition, replica.failure.as_ref()?)));
     // Those of a deleted topic are stopped on purpose.
     let mut failed = failed.filter(|(partition, _)| !state.was_deleted(partition.topic));
     let Some((partition, reason)) = failed.next() else { return (None, false) };
     let count = 1 + failed.count();
-    (Some(Failed { partition, reason: reason.clone(), count }), count == status.replicas.len())
+    (Some(Failed { partition, reason: reason.clone(), count }), count == statuses.count())
 }

@@ -6,6 +6,7 @@ pub(crate) mod clock_check;
 pub(crate) mod conditions;
 pub mod exposure;
 pub(crate) mod layout;
+pub(crate) mod offset_rounds;
 pub(crate) mod peer_details;
 pub(crate) mod pings;
 pub(crate) mod polling;

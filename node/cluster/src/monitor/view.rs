@@ -1,10 +1,10 @@
-//! The cluster as clients see it: the metadata, joined with what the nodes report of their replicas.
+//! Describes the cluster, its topics and its tasks to clients.
 
 #[cfg(test)]
 mod tests;
 
 use std::{
-    collections::{BTreeMap, HashMap, HashSet},
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, atomic::Ordering::Acquire},
 };
 
@@ -20,7 +20,12 @@ use quorate_protocol::{
 
 use crate::{
     Member,
-    peers::{LeaderHint, NodeStatus, ReplicaStatus, shortened},
+    health::{
+        cluster_view::ClusterView,
+        counts::NodeTotals,
+        partition_changes::{Changed, Reader},
+    },
+    peers::shortened,
     planner::plan,
 };
 
@@ -30,49 +35,27 @@ const PAGE_BYTES_MAX: u64 = 4 << 20;
 /// into a response.
 const DETAIL_BYTES_MAX: usize = 1 << 10;
 
-/// The known state of the replicas at one point in time.
+/// The known state of the replicas and of the metadata group at one point in time.
 struct Snapshot {
-    us: NodeId,
-    statuses: Vec<Arc<NodeStatus>>,
-    leaders: HashMap<PartitionId, LeaderHint>,
-    up: Vec<NodeId>,
+    view: ClusterView,
     metadata_voters: Vec<NodeId>,
 }
 
 impl Snapshot {
     fn take(member: &Member) -> Self {
-        Self::of(member, |_| true)
+        Self::with_metadata(member, &member.metadata.state())
     }
 
-    /// Takes a snapshot of selected partitions. Clients poll a new topic until it has leaders, and the cost of that
-    /// must not grow with the number of other topics.
-    fn of(member: &Member, is_wanted: impl Fn(PartitionId) -> bool) -> Self {
-        let mut statuses: Vec<Arc<NodeStatus>> = member.peer_statuses.up();
-        statuses.push(Arc::new(member.status()));
-        let up: Vec<NodeId> = statuses.iter().map(|status| status.node).collect();
-        let mut leaders: HashMap<PartitionId, LeaderHint> = HashMap::new();
-        for status in &statuses {
-            for replica in status.replicas.iter().filter(|replica| is_wanted(replica.partition)) {
-                // Followers may report a new leader before the leader's own next status arrives.
-                let leads = (replica.role == ReplicaRole::Leader).then_some(status.node);
-                if let Some(node) = leads.or(replica.leader).filter(|node| up.contains(node)) {
-                    let newest = leaders.entry(replica.partition).or_default();
-                    *newest = LeaderHint { epoch: replica.term, node: Some(node) }.max(*newest);
-                }
-            }
-        }
-        let metadata_voters = member.metadata.raft().members().voters.into_values().collect();
-        Self { us: member.identity.node, statuses, leaders, up, metadata_voters }
+    fn with_metadata(member: &Member, state: &Arc<MetadataState>) -> Self {
+        let view = ClusterView { state: state.clone(), ..member.view() };
+        Self { view, metadata_voters: member.metadata.raft().members().voters.into_values().collect() }
     }
 
-    fn replica(&self, assignment: &Assignment) -> Option<&ReplicaStatus> {
-        self.statuses.iter().find(|status| status.node == assignment.node)?.replica(assignment.replica)
-    }
-
-    fn partition(&self, id: PartitionId, placed: &[Assignment]) -> PartitionInfo {
-        let hint = self.leaders.get(&id).copied().unwrap_or_default();
+    /// Describes a partition with its replicas, including one that a reassignment is adding.
+    fn partition(&self, id: PartitionId) -> PartitionInfo {
+        let hint = self.view.leader(id);
         let replica = |assignment: &Assignment| {
-            let status = self.replica(assignment);
+            let status = self.view.replica(assignment);
             // Two nodes may both report that they lead: the one with the older term has not learned of the new leader
             // yet.
             let role = status.map_or(ReplicaRole::Unknown, |status| match status.role {
@@ -89,54 +72,28 @@ impl Snapshot {
                 detail: status.and_then(|status| status.failure.as_deref().map(|why| shortened(why, DETAIL_BYTES_MAX))),
             }
         };
-        let replicas: Vec<ReplicaInfo> = placed.iter().map(replica).collect();
-        let of_leader = placed.iter().find(|assignment| Some(assignment.node) == hint.node);
-        let status = of_leader.and_then(|assignment| self.replica(assignment));
+        let replicas: Vec<ReplicaInfo> = self.view.state.assignments(id).map(replica).collect();
+        let of_leader = self.view.state.assignments(id).find(|assignment| Some(assignment.node) == hint.node);
+        let status = of_leader.and_then(|assignment| self.view.replica(assignment));
         let high_watermark = status.map_or(0, |status| status.high_watermark);
         PartitionInfo { index: id.index, leader: hint.node, leader_epoch: hint.epoch, high_watermark, replicas }
     }
 
-    /// Returns true if the partition cannot commit. A leader that has lost its majority keeps its role, so that it
-    /// still serves reads.
-    fn is_leaderless(&self, partition: &PartitionInfo, placed: &[Assignment]) -> bool {
-        partition.leader.is_none() || !partition.has_majority(placed.len(), |node| self.up.contains(&node))
-    }
-
     fn has_metadata_majority(&self) -> bool {
-        self.metadata_voters.iter().filter(|voter| self.up.contains(voter)).count() * 2 > self.metadata_voters.len()
+        self.metadata_voters.iter().filter(|voter| self.view.is_up(**voter)).count() * 2 > self.metadata_voters.len()
     }
 
-    /// Returns true if a replica of the partition is down, missing, failed, damaged, or behind an earlier high
-    /// watermark.
-    fn is_under_replicated(&self, placed: &[Assignment]) -> bool {
-        let status = |assignment: &Assignment| self.replica(assignment);
-        let settled = placed.iter().filter_map(status).map(|status| status.settled_offset).max().unwrap_or(0);
-        placed.iter().map(status).any(|status| match status {
-            None => true,
-            Some(status) => {
-                matches!(status.role, ReplicaRole::Unknown | ReplicaRole::Failed)
-                    || status.failure.is_some()
-                    || status.log_end_offset < settled
-            }
-        })
-    }
-
-    /// Describes a topic with its replicas, including those that a reassignment is adding.
-    fn topic(&self, state: &MetadataState, topic: &TopicRow) -> TopicInfo {
-        let with_joining = |(index, placed): (u32, &Vec<Assignment>)| {
-            let id = PartitionId { topic: topic.id, index };
-            let joining = state.move_of(id).and_then(|row| row.add);
-            let replicas: Vec<Assignment> = placed.iter().copied().chain(joining).collect();
-            self.partition(id, &replicas)
-        };
-        let partitions = (0..).zip(&topic.partitions);
+    /// Describes a topic with these of its partitions.
+    fn topic_with(&self, topic: &TopicRow, partitions: impl Iterator<Item = PartitionId>) -> TopicInfo {
         TopicInfo {
             id: topic.id,
             name: topic.name.clone(),
             config: topic.config.clone(),
             created_at: topic.created_at,
-            partitions: partitions.map(with_joining).collect(),
-            recoveries: state
+            partitions: partitions.map(|id| self.partition(id)).collect(),
+            recoveries: self
+                .view
+                .state
                 .recoveries()
                 .filter(|row| row.decided.partition.topic == topic.id)
                 .map(recovery)
@@ -144,17 +101,16 @@ impl Snapshot {
         }
     }
 
+    fn topic(&self, topic: &TopicRow) -> TopicInfo {
+        self.topic_with(topic, topic.partition_ids())
+    }
+
     /// Returns one page of the topics visible to a client, sorted by name, starting after `after`.
-    fn page(
-        &self,
-        state: &MetadataState,
-        metadata_index: u64,
-        after: Option<&TopicName>,
-        is_seen: impl Fn(&TopicRow) -> bool,
-    ) -> TopicsPage {
-        let mut rows = state.topics().filter(|row| after.is_none_or(|after| row.name > *after) && is_seen(row));
+    fn page(&self, metadata_index: u64, after: Option<&TopicName>, is_seen: impl Fn(&TopicRow) -> bool) -> TopicsPage {
+        let mut rows =
+            self.view.state.topics().filter(|row| after.is_none_or(|after| row.name > *after) && is_seen(row));
         let (mut topics, mut bytes, mut next) = (Vec::new(), 0, None);
-        for topic in rows.by_ref().map(|row| self.topic(state, row)) {
+        for topic in rows.by_ref().map(|row| self.topic(row)) {
             // A topic that cannot be encoded never gets into the metadata.
             bytes += quorate_protocol::encoded_size(&topic).unwrap_or(u64::MAX);
             if bytes > PAGE_BYTES_MAX && !topics.is_empty() {
@@ -163,30 +119,28 @@ impl Snapshot {
             }
             topics.push(topic);
         }
-        let nodes = self.nodes(state, &topics);
+        let nodes = self.nodes(&totals(&topics));
         TopicsPage { found: TopicsResponse { metadata_index, nodes, topics }, next }
     }
 
-    fn nodes(&self, state: &MetadataState, topics: &[TopicInfo]) -> Vec<NodeInfo> {
-        let partitions = || topics.iter().flat_map(|topic| &topic.partitions);
-        let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
+    fn nodes(&self, totals: &BTreeMap<NodeId, NodeTotals>) -> Vec<NodeInfo> {
         let info = |node: &NodeRow| {
-            let replicas = || partitions().flat_map(|p| &p.replicas).filter(|replica| replica.node == node.id);
+            let totals = totals.get(&node.id).copied().unwrap_or_default();
             NodeInfo {
                 id: node.id,
                 client_address: node.place.client_address.clone(),
                 peer_address: node.place.peer_address.clone(),
-                state: if self.up.contains(&node.id) { NodeState::Up } else { NodeState::Down },
+                state: if self.view.is_up(node.id) { NodeState::Up } else { NodeState::Down },
                 rack: node.place.rack.clone(),
                 drained: node.drained,
                 leaving: node.leaving.map(departure),
                 metadata_voter: self.metadata_voters.contains(&node.id),
-                replica_count: count(replicas().count()),
-                leader_count: count(partitions().filter(|partition| partition.leader == Some(node.id)).count()),
-                failed_replica_count: count(replicas().filter(|r| is_failed(r)).count()),
+                replica_count: totals.replicas,
+                leader_count: totals.leaders,
+                failed_replica_count: totals.failed,
             }
         };
-        state.nodes().map(info).collect()
+        self.view.state.nodes().map(info).collect()
     }
 }
 
@@ -218,42 +172,58 @@ fn departure(leaving: Leaving) -> Departure {
     }
 }
 
-/// Returns true if a replica failed to start, has stopped or is damaged.
-fn is_failed(replica: &ReplicaInfo) -> bool {
-    replica.role == ReplicaRole::Failed || replica.detail.is_some()
+/// Counts the replicas of these topics on each node.
+fn totals(topics: &[TopicInfo]) -> BTreeMap<NodeId, NodeTotals> {
+    let mut nodes = BTreeMap::<NodeId, NodeTotals>::new();
+    for partition in topics.iter().flat_map(|topic| &topic.partitions) {
+        if let Some(leader) = partition.leader {
+            nodes.entry(leader).or_default().leaders += 1;
+        }
+        for replica in &partition.replicas {
+            let totals = nodes.entry(replica.node).or_default();
+            totals.replicas += 1;
+            totals.failed += u32::from(replica.role == ReplicaRole::Failed || replica.detail.is_some());
+        }
+    }
+    nodes
 }
 
 impl Member {
     /// Describes the cluster as this node sees it. The topic and replica counts cover only topics that pass `is_seen`.
     pub fn cluster_info(&self, is_seen: impl Fn(&MetadataState, &TopicRow) -> bool) -> ClusterInfo {
-        let state = self.metadata.state();
-        let seen: Vec<&TopicRow> = state.topics().filter(|topic| is_seen(&state, topic)).collect();
+        let mut counts = self.counts.lock();
+        let changed = self.changed_partitions(Reader::Counts);
         let snapshot = Snapshot::take(self);
-        let topics: Vec<TopicInfo> = seen.iter().map(|topic| snapshot.topic(&state, topic)).collect();
-        let partitions = || topics.iter().flat_map(|topic| &topic.partitions);
-        let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
-        let placed = seen.iter().flat_map(|topic| &topic.partitions);
-        let leaderless = partitions().zip(placed.clone()).filter(|(p, placed)| snapshot.is_leaderless(p, placed));
+        let state = snapshot.view.state();
+        counts.update(&snapshot.view, changed);
+        let totals = counts.without(state.topics().filter(|topic| !is_seen(state, topic)).map(|topic| topic.id));
+        drop(counts);
         // Immediately after a restart, the node only knows the previous leader.
         let metadata_is_led = self.is_current.load(Acquire) && snapshot.has_metadata_majority();
-        let under_replicated = placed.filter(|placed| snapshot.is_under_replicated(placed)).count();
         let metadata_leader = match self.healing.is_withdrawn() {
             true => self.vitals().into_iter().find_map(|(node, vitals)| vitals.leads_metadata.then_some(node)),
             false => self.metadata.raft().status().leader_node,
         };
         ClusterInfo {
             cluster_id: self.identity.cluster,
-            answered_by: snapshot.us,
+            answered_by: self.identity.node,
             metadata_leader: metadata_leader.filter(|_| metadata_is_led),
             metadata_index: self.metadata.applied_end().borrow().saturating_sub(1),
-            nodes: snapshot.nodes(&state, &topics),
-            topic_count: count(topics.len()),
-            partition_count: count(partitions().count()),
-            leaderless_partition_count: count(leaderless.count()),
-            under_replicated_partition_count: count(under_replicated),
+            nodes: snapshot.nodes(&totals.nodes),
+            topic_count: totals.topics,
+            partition_count: totals.partitions,
+            leaderless_partition_count: totals.leaderless,
+            under_replicated_partition_count: totals.under_replicated,
             metadata_level: state.level(),
             metadata_recoveries: state.metadata_recoveries().map(metadata_recovery).collect(),
         }
+    }
+
+    /// Returns the partitions whose statuses have changed since the reader's last call.
+    pub(crate) fn changed_partitions(&self, reader: Reader) -> Changed {
+        // The changes of this node's replicas are found when their statuses are read.
+        self.replicas.statuses();
+        self.replicas.partition_changes.take(reader)
     }
 
     /// Like [`Member::tasks`], for a client that may wait for the tasks to finish. Fails while the metadata may be
@@ -284,8 +254,8 @@ impl Member {
     ) -> Result<TasksResponse, ApiError> {
         self.wait_for_metadata(min_metadata_index).await?;
         let state = self.metadata.state();
-        let snapshot = Snapshot::take(self);
-        let bytes = |assignment: &Assignment| snapshot.replica(assignment).map_or(0, |status| status.log_bytes);
+        let view = self.view();
+        let bytes = |assignment: &Assignment| view.replica(assignment).map_or(0, |status| status.log_bytes);
         let info = |row: &MoveRow| {
             let topic = state.topic(row.partition.topic).filter(|topic| is_seen(&state, topic))?;
             let placed = topic.partitions.get(row.partition.index as usize)?;
@@ -306,8 +276,8 @@ impl Member {
             })
         };
         let leaves = |row: &NodeRow| {
-            let replicas = state.placed().iter().filter(|placed| placed.nodes.contains(&row.id)).count();
             let departure = departure(row.leaving?);
+            let replicas = state.replicas_of(row.id);
             Some(LeavingInfo { node: row.id, departure, replicas: u32::try_from(replicas).unwrap_or(u32::MAX) })
         };
         let evening = state.is_evening();
@@ -343,14 +313,8 @@ impl Member {
 
     /// Sets the size of each partition to that of its largest replica.
     pub(crate) fn weighed(&self, mut partitions: Vec<Placed>) -> Vec<Placed> {
-        let mut bytes: BTreeMap<PartitionId, u64> = BTreeMap::new();
-        for replica in Snapshot::take(self).statuses.iter().flat_map(|status| status.replicas.iter()) {
-            let largest = bytes.entry(replica.partition).or_default();
-            *largest = replica.log_bytes.max(*largest);
-        }
-        for placed in &mut partitions {
-            placed.bytes = bytes.get(&placed.partition).copied().unwrap_or(0);
-        }
+        let view = self.view();
+        partitions.iter_mut().for_each(|placed| placed.bytes = view.bytes(placed.partition));
         partitions
     }
 
@@ -364,7 +328,7 @@ impl Member {
         let metadata_index = self.metadata.applied_end().borrow().saturating_sub(1);
         let state = self.metadata.state();
         let is_seen = |topic: &TopicRow| is_seen(&state, topic);
-        Ok(Snapshot::take(self).page(&state, metadata_index, request.after.as_ref(), is_seen))
+        Ok(Snapshot::with_metadata(self, &state).page(metadata_index, request.after.as_ref(), is_seen))
     }
 
     /// Returns the requested topics that are visible to the client.
@@ -393,11 +357,8 @@ impl Member {
             },
         };
         let (nodes, topics) = match topic {
-            Some(topic) => self.look_at_topics(&state, |id| id == topic.id),
-            None => {
-                let seen: HashSet<TopicId> = state.topics().filter(is_seen).map(|topic| topic.id).collect();
-                self.look_at_topics(&state, |id| seen.contains(&id))
-            }
+            Some(topic) => self.look_at_topics(&state, [topic.id]),
+            None => self.look_at_topics(&state, state.topics().filter(is_seen).map(|topic| topic.id)),
         };
         Ok(TopicsResponse { metadata_index, nodes, topics })
     }
@@ -405,12 +366,30 @@ impl Member {
     /// Returns all nodes, and the selected topics sorted by name.
     pub fn look_at_topics(
         &self,
-        state: &MetadataState,
-        is_wanted: impl Fn(TopicId) -> bool,
+        state: &Arc<MetadataState>,
+        wanted: impl IntoIterator<Item = TopicId>,
     ) -> (Vec<NodeInfo>, Vec<TopicInfo>) {
-        let snapshot = Snapshot::of(self, |partition| is_wanted(partition.topic));
-        let wanted = state.topics().filter(|topic| is_wanted(topic.id));
-        let topics: Vec<TopicInfo> = wanted.map(|topic| snapshot.topic(state, topic)).collect();
-        (snapshot.nodes(state, &topics), topics)
+        let snapshot = Snapshot::with_metadata(self, state);
+        let mut rows = Vec::from_iter(wanted.into_iter().filter_map(|topic| state.topic(topic)));
+        rows.sort_by_key(|topic| &topic.name);
+        let topics = Vec::from_iter(rows.into_iter().map(|topic| snapshot.topic(topic)));
+        (snapshot.nodes(&totals(&topics)), topics)
     }
+
+    /// Returns all topics, each with only the partitions whose statuses have changed since the last call.
+    pub fn look_at_changes(&self) -> Vec<TopicInfo> {
+        let changed = self.changed_partitions(Reader::Rates);
+        let snapshot = Snapshot::take(self);
+        let describe = |topic: &TopicRow| match &changed {
+            Changed::All => snapshot.topic(topic),
+            Changed::Listed(changed) => snapshot.topic_with(topic, partitions_of(changed, topic)),
+        };
+        snapshot.view.state().topics().map(describe).collect()
+    }
+}
+
+/// Returns those of the partitions that a topic has.
+fn partitions_of(partitions: &BTreeSet<PartitionId>, topic: &TopicRow) -> impl Iterator<Item = PartitionId> {
+    let at = |index| PartitionId { topic: topic.id, index };
+    partitions.range(at(0)..at(topic.config.partitions)).copied()
 }

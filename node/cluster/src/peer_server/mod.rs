@@ -38,7 +38,7 @@ use crate::{
     peer_keys::{discovery, tls_migration},
     peers::{
         Admission, Findings, Hello, Joined, KeyPlacement, Listeners, Machine, NodeReport, PeerFailure, Purpose, Rejoin,
-        Secured, StepRequest, VersionedStatus, Vitals,
+        Secured, StatusChanges, StatusRequest, StepRequest, VersionedStatus, Vitals,
         api::{PeerApi, PeerApiRequest, SeedKeys},
         handshake::Caller,
     },
@@ -275,6 +275,10 @@ impl PeerApi for PeerServer {
     async fn status(self, _: Context, known: Option<u64>) -> Result<VersionedStatus, PeerFailure> {
         let member = self.member()?;
         Ok(member.versioned_status(known))
+    }
+
+    async fn status_changes(self, _: Context, request: StatusRequest) -> Result<StatusChanges, PeerFailure> {
+        Ok(self.member()?.status_changes(request))
     }
 
     async fn report(self, _: Context) -> Result<NodeReport, PeerFailure> {

@@ -9,12 +9,12 @@ use std::{
 
 use bytes::Bytes;
 use quorate_cluster_config::{Address, ClusterId, Name, NodeId, NodeKey, PartitionId, ReplicaId, TopicId};
-use quorate_metadata::{AuditRecord, Join, Levels, MetadataCommand, MetadataReply, MoveRow, PeersRow};
-use quorate_protocol::{AnonymousClient, Carrier, Condition, Payload, ReplicaRole, admission::Proof};
+use quorate_metadata::{AuditRecord, Join, MetadataCommand, MetadataReply, MoveRow, PeersRow};
+use quorate_protocol::{AnonymousClient, Carrier, Condition, Payload, admission::Proof};
 use quorate_raft::{GroupProgress, LogTail, Members, StepProgress};
 use serde::{Deserialize, Serialize};
 
-use super::{Rejoin, Vitals};
+use super::{Rejoin, StatusChanges, StatusRequest, VersionedStatus, Vitals};
 use crate::identity::Formation;
 
 /// The description of a node that is exchanged during cluster formation.
@@ -54,35 +54,6 @@ pub struct Admission {
     pub proof: Proof,
 }
 
-/// The status of a replica, as reported by its node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReplicaStatus {
-    /// The replica.
-    pub replica: ReplicaId,
-    /// Its partition.
-    pub partition: PartitionId,
-    /// Its role.
-    pub role: ReplicaRole,
-    /// Its term.
-    pub term: u64,
-    /// The node of its leader, if known.
-    pub leader: Option<NodeId>,
-    /// The first offset that is not known to be committed.
-    pub high_watermark: u64,
-    /// The end of its log on stable storage.
-    pub log_end_offset: u64,
-    /// Its high watermark one or two seconds ago, which every replica that is keeping up has reached by now.
-    pub settled_offset: u64,
-    /// The first offset that is known to be retained.
-    pub log_start_offset: u64,
-    /// The size of its log on disk, in bytes.
-    pub log_bytes: u64,
-    /// The reason for its failure. If the role is not `Failed`, the part of its log that is damaged.
-    pub failure: Option<String>,
-    /// True if its log cannot be trusted. The replica is then not started and must be replaced by another one.
-    pub in_doubt: bool,
-}
-
 /// One running replica, as surveyed before the recovery of a partition without a majority.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Survey {
@@ -119,62 +90,6 @@ pub(crate) struct Findings {
     pub suspects: Vec<NodeId>,
 }
 
-/// The status of a node. Every other node polls it twice per second.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeStatus {
-    /// The node.
-    pub node: NodeId,
-    /// True if its free disk space is below the reserve. Its leaders then reject batches.
-    pub low_on_disk: bool,
-    /// The metadata levels that its build supports.
-    pub levels: Levels,
-    /// Its partition replicas, ordered by ID.
-    pub replicas: Arc<Vec<ReplicaStatus>>,
-}
-
-/// The total size limit for failure reasons in a status, so that it fits in a message even in the largest cluster.
-const REASONS_BYTES_MAX: usize = 16 << 20;
-/// The size limit for one failure reason.
-const REASON_BYTES_MAX: usize = 1 << 10;
-
-impl NodeStatus {
-    /// Finds one of its replicas, which are sorted by ID.
-    pub(crate) fn replica(&self, replica: ReplicaId) -> Option<&ReplicaStatus> {
-        self.replicas.binary_search_by_key(&replica, |known| known.replica).ok().map(|at| &self.replicas[at])
-    }
-
-    /// Truncates the failure reasons: when a disk fails, every replica on it has a long one.
-    pub(crate) fn shorten(&mut self) {
-        let reasons = self.replicas.iter().filter(|replica| replica.failure.is_some()).count();
-        let bytes_max = REASON_BYTES_MAX.min(REASONS_BYTES_MAX / reasons.max(1));
-        let is_long = |replica: &ReplicaStatus| replica.failure.as_ref().is_some_and(|why| why.len() > bytes_max);
-        if !self.replicas.iter().any(is_long) {
-            return;
-        }
-        for reason in Arc::make_mut(&mut self.replicas).iter_mut().filter_map(|replica| replica.failure.as_mut()) {
-            *reason = shortened(reason, bytes_max);
-        }
-    }
-}
-
-/// Truncates a text to `bytes_max` bytes, marking the cut with an ellipsis.
-pub fn shortened(text: &str, bytes_max: usize) -> String {
-    const MORE: &str = "…";
-    match text.len() <= bytes_max {
-        true => text.to_owned(),
-        false => format!("{}{MORE}", &text[..text.floor_char_boundary(bytes_max.saturating_sub(MORE.len()))]),
-    }
-}
-
-/// The status of a node with its version.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct VersionedStatus {
-    /// A new random number for each new status. Never reused, not even after a restart.
-    pub version: u64,
-    /// `None` if the caller already has this version.
-    pub status: Option<NodeStatus>,
-}
-
 /// The state that a node reports in addition to its replicas. It is not requested from older builds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeReport {
@@ -200,7 +115,7 @@ pub struct Machine {
 
 /// The leader of a partition, and its term.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct LeaderHint {
+pub(crate) struct LeaderHint {
     /// The term. A higher term is newer.
     pub epoch: u64,
     /// The node.
@@ -351,6 +266,8 @@ pub(crate) trait PeerApi {
     async fn try_erase(partition: PartitionId, index: u64) -> Result<bool, String>;
     /// Since version 18: returns true if the node has caught up since it started, and so is ready for clients.
     async fn has_caught_up() -> bool;
+    /// Since version 18: like `status`, but returns only the replicas that have changed.
+    async fn status_changes(request: StatusRequest) -> Result<StatusChanges, PeerFailure>;
 }
 
 impl Carrier for PeerApiRequest {
@@ -393,34 +310,6 @@ mod tests {
 
     use super::*;
 
-    fn status(replicas: usize, failure: &str) -> NodeStatus {
-        let replica = |id: u64| ReplicaStatus {
-            replica: ReplicaId(id),
-            partition: PartitionId { topic: TopicId(1), index: 0 },
-            role: ReplicaRole::Failed,
-            term: 1,
-            leader: Some(NodeId(1)),
-            high_watermark: 0,
-            log_end_offset: 0,
-            settled_offset: 0,
-            log_start_offset: 0,
-            log_bytes: 0,
-            failure: Some(failure.to_owned()),
-            in_doubt: false,
-        };
-        let replicas = Arc::new((0..replicas as u64).map(replica).collect());
-        NodeStatus { node: NodeId(1), low_on_disk: false, levels: quorate_metadata::LEVELS, replicas }
-    }
-
-    #[test]
-    fn the_status_of_a_node_with_a_replica_of_each_partition_fits_into_a_message_even_if_all_have_failed() {
-        let mut status = status(limits::PARTITIONS_MAX, &"the disk is gone ".repeat(100));
-        status.shorten();
-        let response = PeerApiResponse::Status(Ok(VersionedStatus { version: 1, status: Some(status) }));
-        let size = quorate_protocol::encoded_size(&response).unwrap();
-        assert!(size < limits::PEER_FRAME_BYTES_MAX as u64 - (1 << 20), "{size}");
-    }
-
     #[test]
     fn what_a_node_finds_of_its_replicas_fits_into_a_message() {
         let tails = PeerApiResponse::LogTails(vec![Some(LogTail::default()); limits::PARTITIONS_MAX]);
@@ -444,17 +333,5 @@ mod tests {
             let size = quorate_protocol::encoded_size(&response).unwrap();
             assert!(size < limits::PEER_FRAME_BYTES_MAX as u64 / 8, "{size}");
         }
-    }
-
-    #[test]
-    fn a_reason_stays_as_it_is_unless_it_is_very_long_and_is_cut_between_characters() {
-        let mut short = status(3, "the disk is gone");
-        short.shorten();
-        assert_eq!(short, status(3, "the disk is gone"));
-        let mut long = status(1, &"ä".repeat(REASON_BYTES_MAX));
-        long.shorten();
-        let reason = long.replicas[0].failure.clone().unwrap();
-        assert!(reason.len() <= REASON_BYTES_MAX && reason.ends_with("ä…"), "{reason}");
-        assert_eq!((shortened("abc", 3), shortened("abcd", 3)), ("abc".to_owned(), "…".to_owned()));
     }
 }

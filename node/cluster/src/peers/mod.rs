@@ -20,15 +20,14 @@ pub(crate) mod link;
 pub(crate) mod outbox;
 mod removal_reports;
 mod rpc;
+pub(crate) mod status;
 mod transport;
 pub(crate) mod trust;
 pub(crate) mod vitals;
 
 pub use announcement::Announcement;
-pub use api::{Admission, Joined, KeyPlacement, Machine, NodeStatus, PeerFailure, ReplicaStatus, shortened};
-pub(crate) use api::{
-    Findings, Hello, LeaderHint, Listeners, NodeReport, PeerApiClient, StepRequest, Survey, VersionedStatus,
-};
+pub use api::{Admission, Joined, KeyPlacement, Machine, PeerFailure};
+pub(crate) use api::{Findings, Hello, LeaderHint, Listeners, NodeReport, PeerApiClient, StepRequest, Survey};
 pub use delays::Delays;
 pub use directory::{Directory, Expulsion};
 pub(crate) use handshake::ConnectError;
@@ -37,6 +36,8 @@ pub use keyring::Keyring;
 pub use link::{Dialer, connect};
 pub(crate) use link::{Secured, connect_with_tls};
 pub(crate) use rpc::{PeerCalls, RpcPool, client, within};
+pub(crate) use status::{Removed, StatusChanges, StatusMessage, StatusRequest, VersionedStatus};
+pub use status::{ReplicaStatus, shortened};
 pub use transport::NodeTransport;
 pub use vitals::Fitness;
 pub(crate) use vitals::{Rejoin, Vitals};

@@ -145,9 +145,8 @@ fn has_failed(member: &Member, replica: Assignment) -> bool {
     if replica.node == member.identity.node {
         return member.replicas.has_failed(replica.replica);
     }
-    let failed = |_, status: &crate::peers::NodeStatus| {
-        let known = status.replicas.binary_search_by_key(&replica.replica, |known| known.replica);
-        known.is_ok_and(|at| status.replicas[at].role == ReplicaRole::Failed)
+    let failed = |_, status: &crate::health::node_status::NodeStatus| {
+        status.replicas.get(replica.replica).is_some_and(|known| known.role == ReplicaRole::Failed)
     };
     member.peer_statuses.with_status(replica.node, failed).unwrap_or_default()
 }

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_cluster_config::{GroupId, NodeId, PartitionId};
+use quorate_cluster_config::{NodeId, PartitionId};
 use quorate_metadata::{MetadataCommand, MoveRow, MoveStep};
 use quorate_raft::{PartitionReplica, Role, StepError, StepProgress};
 use tokio::{task::JoinSet, time::Instant};
@@ -114,7 +114,7 @@ async fn ask(member: &Arc<Member>, request: &StepRequest) -> Result<StepProgress
     if here {
         return take_step(member, request).await;
     }
-    let leader = member.peer_statuses.leader(partition).node.ok_or(PeerFailure::NotPartitionLeader(None))?;
+    let leader = member.reported_leader(partition).ok_or(PeerFailure::NotPartitionLeader(None))?;
     if leader == member.identity.node {
         return Err(PeerFailure::NotPartitionLeader(None));
     }
@@ -130,10 +130,8 @@ async fn ask(member: &Arc<Member>, request: &StepRequest) -> Result<StepProgress
 
 /// Returns the running replica of a partition on this node.
 fn running(member: &Member, partition: PartitionId) -> Option<Arc<PartitionReplica>> {
-    let of_partition = |replica: &Arc<PartitionReplica>| replica.raft().group_id() == GroupId::Partition(partition);
     // During a reassignment this node may run two replicas of the partition: prefer the leader.
-    let all = member.replicas.all_running();
-    let mut groups: Vec<_> = all.iter().filter(|replica| of_partition(replica)).cloned().collect();
+    let mut groups = member.replicas.running_of(partition);
     groups.sort_by_key(|replica| replica.raft().status().role != Role::Leader);
     groups.into_iter().next()
 }

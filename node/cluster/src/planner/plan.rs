@@ -26,13 +26,44 @@ const PLAN_INTERVAL: Duration = Duration::from_secs(2);
 /// The timeout for a metadata change.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The basis of a plan: the end of the applied metadata, the live nodes, and the paused nodes, which get no new
-/// replicas.
-type Outlook = (u64, BTreeSet<NodeId>, BTreeSet<NodeId>);
+/// The basis of a plan.
+struct Outlook {
+    state: Arc<MetadataState>,
+    applied_end: u64,
+    live: BTreeSet<NodeId>,
+    /// The nodes that get no new replicas.
+    paused: BTreeSet<NodeId>,
+}
+
+/// The result of planning.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    /// No replica has to move, and no rebalance is in progress.
+    Settled,
+    /// The plan depends on sizes or damage, or has started reassignments. Any change of the metadata repeats it.
+    Unsettled,
+}
+
+struct LastPlan {
+    outlook: Outlook,
+    at: Instant,
+    outcome: Outcome,
+}
+
+impl LastPlan {
+    /// Returns true if no new plan is needed yet.
+    fn holds_for(&self, now: &Outlook) -> bool {
+        let before = &self.outlook;
+        let has_same_metadata = before.applied_end == now.applied_end
+            || self.outcome == Outcome::Settled && now.state.has_same_placement(&before.state);
+        has_same_metadata && before.live == now.live && before.paused == now.paused
+            || now.state.moves().next().is_some() && self.at.elapsed() < PLAN_INTERVAL
+    }
+}
 
 /// Plans and starts reassignments while this node leads the metadata group.
 pub(crate) async fn plan_moves(cluster: Arc<Cluster>, member: Arc<Member>) {
-    let mut planned: Option<(Outlook, Instant)> = None;
+    let mut planned: Option<LastPlan> = None;
     // New replicas whose reassignments were canceled at the switching step. Each is canceled only once: if it is
     // already a voter, its reassignment continues.
     let mut asked_back: BTreeSet<ReplicaId> = BTreeSet::new();
@@ -52,16 +83,17 @@ pub(crate) async fn plan_moves(cluster: Arc<Cluster>, member: Arc<Member>) {
         for command in due(&member, &state, &mut asked_back).into_iter().chain(cancellations).chain(replaced) {
             change(&member, &command).await;
         }
-        let (live, paused) = (member.storing_nodes().into_iter().collect(), failed_moves.paused());
-        let outlook = (*member.metadata.applied_end().borrow(), live, paused.clone());
-        let wait = |(before, at): &(Outlook, Instant)| {
-            *before == outlook || state.moves().next().is_some() && at.elapsed() < PLAN_INTERVAL
+        let outlook = Outlook {
+            applied_end: *member.metadata.applied_end().borrow(),
+            state: member.metadata.state(),
+            live: member.storing_nodes().into_iter().collect(),
+            paused: failed_moves.paused(),
         };
-        if planned.as_ref().is_some_and(wait) {
+        if planned.as_ref().is_some_and(|last| last.holds_for(&outlook)) {
             continue;
         }
-        if begin(&member, paused, failed_moves.awaits_paused()).await {
-            planned = Some((outlook, Instant::now()));
+        if let Some(outcome) = begin(&member, outlook.paused.clone(), failed_moves.awaits_paused()).await {
+            planned = Some(LastPlan { outlook, at: Instant::now(), outcome });
         }
     }
 }
@@ -106,7 +138,7 @@ pub(crate) fn raise_level(member: &Member, state: &MetadataState) -> Option<Meta
 fn understood_by_all(member: &Member, state: &MetadataState, level: u32) -> bool {
     let statuses = member.peer_statuses.up();
     let supports_level = |node: NodeId| {
-        let reported = statuses.iter().find(|status| status.node == node).map(|status| status.levels);
+        let reported = statuses.get(&node).map(|status| status.levels);
         let ours = (node == member.identity.node).then(|| member.replicas.environment().levels);
         ours.or(reported).is_some_and(|levels| levels.understands(level))
     };
@@ -129,9 +161,9 @@ pub(crate) fn awaited(member: &Member, state: &MetadataState) -> Vec<NodeId> {
     staying.filter(|row| is_missing(row) || has_successor(row)).map(|row| row.id).collect()
 }
 
-/// Plans and starts reassignments, none of them to a paused node, and returns true on success. With `awaits_paused`,
+/// Plans and starts reassignments, none of them to a paused node, and returns `None` on failure. With `awaits_paused`,
 /// replicas do not count as balanced while nodes are paused.
-async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, awaits_paused: bool) -> bool {
+async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, awaits_paused: bool) -> Option<Outcome> {
     let planning = member.clone();
     let plan = move || {
         let state = planning.metadata.state();
@@ -140,7 +172,7 @@ async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, awaits_paused: bo
         let capacity = limits::MOVES_PER_COMMAND_MAX.saturating_sub(state.moves().count());
         let goal = if even { Goal::Even } else { Goal::Required };
         let (partitions, mut nodes) = (planning.weighed(state.planned()), state.loads(&planning.storing_nodes()));
-        let disks = planning.disks(&planning.statuses());
+        let disks = planning.disks(&planning.view());
         for load in &mut nodes {
             load.takes_more &= !paused.contains(&load.node);
             let is_full = even && awaited.contains(&load.node);
@@ -149,6 +181,7 @@ async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, awaits_paused: bo
         // The rebuild of a damaged node has its own rules.
         nodes.iter_mut().for_each(|load| load.takes_replicas |= state.healing().rebuilds.contains_key(&load.node));
         let mut changes = plan_at_most(&partitions, &nodes, goal, capacity);
+        let outcome = if changes.is_empty() && !state.is_evening() { Outcome::Settled } else { Outcome::Unsettled };
         // A new replica could not copy the log past damage that no other replica can repair.
         if !changes.is_empty() {
             let damaged = planning.damaged_alone(&state);
@@ -159,10 +192,10 @@ async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, awaits_paused: bo
         changes.truncate(capacity);
         let is_complete = awaited.is_empty() && (paused.is_empty() || !awaits_paused);
         let settled = even && changes.is_empty() && is_complete && state.moves().next().is_none();
-        (changes, settled.then(|| state.rebalance_end()))
+        (changes, settled.then(|| state.rebalance_end()), outcome)
     };
-    let Ok((changes, settled)) = tokio::task::spawn_blocking(plan).await else { return false };
-    match (settled, changes.is_empty()) {
+    let (changes, settled, outcome) = tokio::task::spawn_blocking(plan).await.ok()?;
+    let is_done = match (settled, changes.is_empty()) {
         #[cfg(feature = "planted-bugs")]
         (Some(_), _) if quorate_planted_bugs::PlantedBug::RebalanceEndsDespiteJoin.is_planted() => {
             change(member, &MetadataCommand::SetEvening { evening: false }).await
@@ -170,18 +203,20 @@ async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, awaits_paused: bo
         (Some(end), _) => change(member, &end).await,
         (None, true) => true,
         (None, false) => change(member, &MetadataCommand::StartMoves { changes }).await,
-    }
+    };
+    is_done.then_some(outcome)
 }
 
 impl Member {
     /// Returns the partitions whose only replica is damaged. They get no other replica until the records up to the
     /// damage are trimmed.
     fn damaged_alone(&self, state: &MetadataState) -> BTreeSet<PartitionId> {
-        let damaged = self.statuses().into_iter().flat_map(|status| {
-            let damaged = status.replicas.iter().filter(|replica| replica.failure.is_some());
-            damaged.map(|replica| (replica.partition, replica.replica)).collect::<Vec<_>>()
-        });
-        damaged.filter(|(partition, replica)| state.is_alone(*partition, *replica)).map(|(at, _)| at).collect()
+        let view = self.view();
+        let damaged = view.failed().map(|(_, status)| status).filter(|status| status.failure.is_some());
+        damaged
+            .filter(|status| state.is_alone(status.partition, status.replica))
+            .map(|status| status.partition)
+            .collect()
     }
 }
 

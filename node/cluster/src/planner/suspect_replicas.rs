@@ -37,14 +37,9 @@ impl SuspectReplicas {
     /// Returns the command that replaces replicas that have been suspect for a while, if another replica leads the
     /// partition.
     pub(crate) fn replacements(&mut self, member: &Member, state: &MetadataState) -> Option<MetadataCommand> {
-        let statuses = member.peer_statuses.up();
-        let of_others = statuses.iter().flat_map(|status| {
-            let doubted = status.replicas.iter().filter(|replica| replica.in_doubt);
-            doubted.map(|replica| (status.node, replica.partition, replica.replica))
-        });
-        let ours = member.replicas.in_doubt().into_iter();
-        let ours = ours.map(|(partition, replica)| (member.identity.node, partition, replica));
-        let doubted: Vec<(NodeId, PartitionId, ReplicaId)> = of_others.chain(ours).collect();
+        let view = member.view();
+        let doubted = view.failed().filter(|(_, status)| status.in_doubt);
+        let doubted = Vec::from_iter(doubted.map(|(node, status)| (node, status.partition, status.replica)));
         self.since.retain(|known, _| doubted.iter().any(|(_, _, replica)| replica == known));
         self.replaced.retain(|_, at| at.elapsed() < REPLACED_AGAIN_AFTER);
         let mut changes = Vec::new();
@@ -66,7 +61,7 @@ impl SuspectReplicas {
             }
             let is_placed = state.places(*partition, *replica);
             let stays = state.node(*node).is_some_and(|row| row.leaving.is_none());
-            let is_led = member.peer_statuses.leader(*partition).node.is_some_and(|leader| leader != *node)
+            let is_led = member.reported_leader(*partition).is_some_and(|leader| leader != *node)
                 || member.replicas.leads(*partition);
             if is_placed && stays && is_led && !self.replaced.contains_key(&(*node, *partition)) {
                 changes.push(Change { partition: *partition, add: Some(*node), drop: Some(*node) });

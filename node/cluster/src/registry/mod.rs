@@ -23,6 +23,7 @@ use std::{
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use quorate_cluster_config::{GroupId, NodeId, PartitionId, ReplicaId};
 use quorate_log_engine::{FailureKind, OpenError, Shortage};
+use quorate_metadata::TopicRow;
 use quorate_raft::{
     Environment, MetadataReplica, PartitionReplica, RaftReplica, ReplicaOpenError, ReplicaPhase, ReplicaRecord,
     ReplicaRecords, Role, go_on_alone,
@@ -30,7 +31,9 @@ use quorate_raft::{
 
 pub(crate) use self::cleaner::PassEnd;
 pub use self::cleaner::{Cleaner, CleanerTotals};
+pub use self::statuses::LedSize;
 use self::{statuses::Statuses, ticks::Ticks};
+use crate::health::partition_changes::PartitionChanges;
 
 /// A running replica, of the metadata or of a partition.
 #[derive(Clone, Debug)]
@@ -99,7 +102,10 @@ pub struct Replicas {
     /// The replicas whose logs must be built from an archive before they start.
     restoring: Mutex<BTreeMap<ReplicaId, ReplicaRecord>>,
     obsolete_tombstones: Mutex<Vec<ReplicaId>>,
+    /// Lock it before `slots`.
     statuses: Mutex<Statuses>,
+    /// The changes of these statuses, and of those of the other nodes.
+    pub(crate) partition_changes: Arc<PartitionChanges>,
     ticks: Ticks,
 }
 
@@ -116,6 +122,7 @@ impl Replicas {
             restoring: Mutex::default(),
             obsolete_tombstones: Mutex::default(),
             statuses: Mutex::default(),
+            partition_changes: Arc::default(),
             ticks: Ticks::default(),
         }
     }
@@ -144,6 +151,23 @@ impl Replicas {
     /// Returns the partition of a replica.
     pub(crate) fn partition_of(&self, replica: ReplicaId) -> Option<PartitionId> {
         self.read().get(&replica).map(|(partition, _)| *partition)
+    }
+
+    /// Returns the running replicas of a partition. During a reassignment, a node may have two.
+    pub fn running_of(&self, partition: PartitionId) -> Vec<Arc<PartitionReplica>> {
+        self.running_between(partition, partition)
+    }
+
+    /// Returns the running replicas of these topics.
+    pub fn running_in<'a>(&self, topics: impl Iterator<Item = &'a TopicRow>) -> Vec<Arc<PartitionReplica>> {
+        let at = |topic: &TopicRow, index| PartitionId { topic: topic.id, index };
+        topics.flat_map(|topic| self.running_between(at(topic, 0), at(topic, u32::MAX))).collect()
+    }
+
+    fn running_between(&self, first: PartitionId, last: PartitionId) -> Vec<Arc<PartitionReplica>> {
+        let range = (first, ReplicaId(0))..=(last, ReplicaId(u64::MAX));
+        let replicas = Vec::from_iter(self.logs.lock().range(range).map(|(_, replica)| *replica));
+        replicas.into_iter().filter_map(|replica| self.running(replica)).collect()
     }
 
     /// Records that a replica may have files on this node.
@@ -182,13 +206,6 @@ impl Replicas {
         starting.saturating_sub(self.restoring.lock().len())
     }
 
-    /// Returns the replicas whose logs are suspect.
-    pub(crate) fn in_doubt(&self) -> Vec<(PartitionId, ReplicaId)> {
-        let slots = self.read();
-        let doubted = slots.iter().filter(|(_, (_, slot))| matches!(slot, Slot::Refused(failure) if failure.in_doubt));
-        doubted.map(|(replica, (partition, _))| (*partition, *replica)).collect()
-    }
-
     /// Returns true if a replica failed to start or has stopped.
     pub(crate) fn has_failed(&self, replica: ReplicaId) -> bool {
         match self.slot(replica) {
@@ -200,10 +217,7 @@ impl Replicas {
 
     /// Returns true if a replica on this node leads the partition.
     pub(crate) fn leads(&self, partition: PartitionId) -> bool {
-        let slots = self.read();
-        let mut of_partition = slots.values().filter(|(of, _)| *of == partition);
-        of_partition
-            .any(|(_, slot)| matches!(slot, Slot::Running(replica) if replica.raft().status().role == Role::Leader))
+        self.running_of(partition).iter().any(|replica| replica.raft().status().role == Role::Leader)
     }
 
     /// Returns all running replicas, sorted by id.

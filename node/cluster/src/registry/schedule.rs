@@ -2,7 +2,7 @@
 //!
 //! With thousands of idle partitions, polling each one at every tick would use most of a node's CPU time. Replicas
 //! therefore report their changes ([`Changes`](quorate_raft::Changes)). *No task relies on that alone:* each replica is
-//! also checked once per [`ROUND`], so an unreported change only causes a delay.
+//! also checked in turn, so an unreported change only causes a delay.
 
 use std::{
     collections::BTreeSet,
@@ -14,13 +14,16 @@ use quorate_raft::Watcher;
 
 use super::Replicas;
 
-/// The period in which every replica is checked once.
+/// The period in which every replica is checked once. With more replicas than [`CHECKS_PER_ROUND_MAX`], that takes longer.
 const ROUND: Duration = Duration::from_secs(30);
+pub(crate) const CHECKS_PER_ROUND_MAX: usize = 1_000;
 
 /// A round-robin schedule that spreads its items evenly over a period.
 #[derive(Debug)]
 pub(crate) struct RoundRobin {
     period: Duration,
+    /// The maximum number of items per period.
+    items_max: usize,
     before: Option<Instant>,
     /// The fraction of an item carried over from the last call.
     remainder: f64,
@@ -28,14 +31,14 @@ pub(crate) struct RoundRobin {
 }
 
 impl RoundRobin {
-    pub(crate) fn new(period: Duration) -> Self {
-        Self { period, before: None, remainder: 0.0, next: 0 }
+    pub(crate) fn new(period: Duration, items_max: usize) -> Self {
+        Self { period, items_max, before: None, remainder: 0.0, next: 0 }
     }
 
     /// Returns the positions, out of `count`, that have become due since the last call; each at most once.
     pub(crate) fn take(&mut self, count: usize, now: Instant) -> impl Iterator<Item = usize> + use<> {
         let elapsed = self.before.replace(now).map_or(Duration::ZERO, |before| now.duration_since(before));
-        let due = self.remainder + count as f64 * elapsed.as_secs_f64() / self.period.as_secs_f64();
+        let due = self.remainder + count.min(self.items_max) as f64 * elapsed.as_secs_f64() / self.period.as_secs_f64();
         self.remainder = due.fract();
         let (from, due) = (self.next, (due as usize).min(count));
         self.next = (from + due) % count.max(1);
@@ -72,7 +75,7 @@ pub(crate) struct Due {
 
 impl Due {
     pub(crate) fn new(watcher: Watcher) -> Self {
-        Self { watcher, turns: RoundRobin::new(ROUND), troubles: 0 }
+        Self { watcher, turns: RoundRobin::new(ROUND, CHECKS_PER_ROUND_MAX), troubles: 0 }
     }
 
     /// Returns the replicas to check now. Some of them may have been removed.
@@ -98,7 +101,7 @@ mod tests {
 
     #[test]
     fn each_has_its_turn_once_in_a_period() {
-        let (mut turns, began) = (RoundRobin::new(ROUND), Instant::now());
+        let (mut turns, began) = (RoundRobin::new(ROUND, CHECKS_PER_ROUND_MAX), Instant::now());
         assert_eq!(turns.take(1_000, began).count(), 0);
         let mut looks = vec![0; 1_000];
         for tick in 1..=40 {
@@ -113,5 +116,6 @@ mod tests {
             "once, even after a long pause"
         );
         assert_eq!(turns.take(0, began + 20 * ROUND).count(), 0);
+        assert_eq!(turns.take(100_000, began + 21 * ROUND).count(), CHECKS_PER_ROUND_MAX);
     }
 }

@@ -115,7 +115,7 @@ async fn a_loop_leaves_idle_replicas_alone_and_hears_of_each_change() {
         assert_eq!((looks.changed.len(), looks.others.len()), (0, IDLE as usize / 30), "{watcher:?}");
     }
     let statuses = replicas.statuses();
-    assert!(statuses.len() == IDLE as usize && statuses.iter().all(|status| status.role == ReplicaRole::Leader));
+    assert!(statuses.count() == IDLE as usize && statuses.iter().all(|status| status.role == ReplicaRole::Leader));
 
     let replica = replicas.running(ReplicaId(5)).unwrap();
     replica.trim(0).await.unwrap();

@@ -2,10 +2,14 @@
 //!
 //! The replica decides whether a pass is due and what it does. `registry/cleaner.rs` decides the order.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures::future::{join, join_all};
-use quorate_cluster_config::{GroupId, PartitionId, ReplicaId};
+use quorate_cluster_config::{GroupId, PartitionId, ReplicaId, TopicOptions};
 use quorate_metadata::{MetadataState, TopicRow};
 use quorate_protocol::Condition;
 use quorate_raft::{CatchUp, CleanerLimits, CompactionStatus, PartitionReplica, PassError, PassSummary, every};
@@ -46,12 +50,20 @@ fn is_compacted(state: &MetadataState, replica: &PartitionReplica) -> bool {
 
 async fn find_due_passes(member: &Member) {
     let mut ticks = every(member.config.compaction.check_interval);
+    let mut compacted = BTreeSet::new();
     loop {
         tokio::select! {
             _ = ticks.tick() => {}
             () = member.cleaner.check_requested.notified() => {}
         }
-        let (state, replicas) = (member.metadata.state(), member.replicas.all_running());
+        let state = member.metadata.state();
+        // The replicas of a topic that is no longer compacted are checked once more, which resets their status.
+        let mut topics = std::mem::replace(
+            &mut compacted,
+            state.topics_with(TopicOptions::is_compacted).map(|topic| topic.id).collect(),
+        );
+        topics.extend(&compacted);
+        let replicas = member.replicas.running_in(topics.into_iter().filter_map(|topic| state.topic(topic)));
         let mut due = BTreeMap::new();
         for some in replicas.chunks(CHECKED_AT_ONCE) {
             let checks = some.iter().map(|replica| {
@@ -149,8 +161,9 @@ fn condition(member: &Member) -> Option<Condition> {
 impl Member {
     /// Returns the state of compaction in the partitions of compacted topics that this node leads.
     pub fn compacted_partitions(&self) -> Vec<(PartitionId, CompactionStatus)> {
-        let (state, replicas) = (self.metadata.state(), self.replicas.all_running());
-        let led = replicas.iter().filter(|replica| is_compacted(&state, replica) && replica.check_leader().is_ok());
+        let state = self.metadata.state();
+        let replicas = self.replicas.running_in(state.topics_with(TopicOptions::is_compacted));
+        let led = replicas.iter().filter(|replica| replica.check_leader().is_ok());
         led.filter_map(|replica| Some((topic_of(&state, replica)?.0, replica.compaction_status()))).collect()
     }
 

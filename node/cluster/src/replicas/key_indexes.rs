@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures::future::join4;
-use quorate_cluster_config::{GroupId, NodeId, PartitionId, ReplicaId};
+use quorate_cluster_config::{GroupId, NodeId, PartitionId, ReplicaId, TopicOptions};
 use quorate_raft::PartitionReplica;
 use tokio::time::{Instant, sleep};
 
@@ -50,9 +50,6 @@ impl Member {
 
 fn find_indexed(member: &Member) -> Vec<Indexed> {
     let state = member.metadata.state();
-    if !state.topics().any(|topic| state.topic_options(topic.id).has_key_index()) {
-        return Vec::new();
-    }
     let indexed = |replica: &Arc<PartitionReplica>| {
         let GroupId::Partition(partition) = replica.raft().group_id() else { return None };
         member.indexed_partitions(partition).map(|partitions| Indexed {
@@ -61,7 +58,7 @@ fn find_indexed(member: &Member) -> Vec<Indexed> {
             partitions,
         })
     };
-    member.replicas.all_running().iter().filter_map(indexed).collect()
+    member.replicas.running_in(state.topics_with(TopicOptions::has_key_index)).iter().filter_map(indexed).collect()
 }
 
 /// Indexes new records, merges runs, and deletes the indexes that are no longer needed.

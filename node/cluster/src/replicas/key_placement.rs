@@ -10,7 +10,7 @@ use std::{
 };
 
 use futures::future::{join, join_all};
-use quorate_cluster_config::{GroupId, PartitionId, TopicId};
+use quorate_cluster_config::{GroupId, PartitionId, TopicId, TopicOptions};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::{
@@ -81,7 +81,7 @@ impl Member {
             }
             peer.key_placements(within(limit), topics.clone()).await.ok()
         };
-        let nodes: Vec<_> = self.peer_statuses.up().iter().map(|peer| peer.node).collect();
+        let nodes: Vec<_> = self.peer_statuses.up().into_keys().collect();
         let asked = join_all(nodes.into_iter().map(|node| timeout(limit, ask(node))));
         let (mut found, responses) = join(self.own_key_placements(topics), asked).await;
         let has_all = responses.iter().all(|response| matches!(response, Ok(Some(_))));
@@ -111,12 +111,9 @@ pub(super) async fn keep_current(member: &Arc<Member>) {
         sleep(REFRESH_INTERVAL).await;
         let state = member.metadata.state();
         member.key_placements.lock().retain(|topic, checked| checked.applies_to(&state, *topic));
-        let mut topics: BTreeSet<_> =
-            member.replicas.statuses().iter().map(|replica| replica.partition.topic).collect();
-        topics.retain(|id| {
-            state.topic_options(*id).has_key_index()
-                && state.topic(*id).is_some_and(|topic| topic.config.partitions > 1)
-        });
+        let indexed = state.topics_with(TopicOptions::has_key_index).filter(|topic| topic.config.partitions > 1);
+        let here = indexed.filter(|topic| !member.replicas.running_in([*topic].into_iter()).is_empty());
+        let topics: BTreeSet<_> = here.map(|topic| topic.id).collect();
         if !topics.is_empty() {
             member.refresh_key_placements(&topics).await;
         }

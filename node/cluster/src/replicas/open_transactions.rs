@@ -22,7 +22,7 @@ pub struct HeldPartition {
 impl Member {
     /// Returns the partitions with open transactions that this node leads.
     pub fn held_partitions(&self) -> Vec<HeldPartition> {
-        let replicas = self.replicas.all_running();
+        let replicas = self.replicas.in_transactions();
         let held = replicas.iter().filter_map(|replica| {
             let GroupId::Partition(partition) = replica.raft().group_id() else { return None };
             let open = replica.open_transactions();

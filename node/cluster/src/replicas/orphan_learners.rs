@@ -17,7 +17,7 @@ pub(crate) async fn remove_orphan_learners(member: Arc<Member>) {
     let mut ticks = every(INTERVAL);
     loop {
         ticks.tick().await;
-        for replica in member.replicas.leading() {
+        for replica in member.replicas.with_learners() {
             remove(&member.metadata.state(), &replica).await;
         }
     }

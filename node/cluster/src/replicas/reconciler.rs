@@ -13,13 +13,13 @@ use std::{
 use futures::{StreamExt, future::join_all, stream};
 use quorate_cluster_config::{GroupId, PartitionId, ReplicaId};
 use quorate_log_engine::Shortage;
-use quorate_metadata::{Assignment, MetadataState, MoveRow, MoveStep, RecoveryRow};
+use quorate_metadata::{MetadataState, MoveRow, MoveStep, RecoveryRow, TopicRow};
 use quorate_raft::{Members, PartitionReplica, ReplicaPhase, ReplicaRecord};
 
 use crate::{Member, metadata::sync, registry::Slot};
 
-/// The number of replicas opened concurrently.
-const OPENED_AT_ONCE: usize = 4;
+/// The number of replicas opened concurrently. Each waits for two syncs, and may hold a batch of the maximum size.
+const OPENED_AT_ONCE: usize = 16;
 /// The number of replicas created concurrently. Creation is disk-bound, and concurrent syncs cost little more than one.
 const CREATED_AT_ONCE: usize = 32;
 /// The delay after a failure.
@@ -56,12 +56,15 @@ pub(crate) async fn reconcile(member: Arc<Member>) {
     stream::iter(partitions).for_each_concurrent(OPENED_AT_ONCE, |record| start(&member, record)).await;
     member.replicas.set_started();
     let mut applied = member.metadata.applied_end();
+    let mut reconciled = Arc::<MetadataState>::default();
     loop {
         applied.borrow_and_update();
-        if !reconcile_once(&member).await {
+        let state = member.metadata.state();
+        if !reconcile_once(&member, &state, &reconciled).await {
             tokio::time::sleep(RETRY_PAUSE).await;
             continue;
         }
+        reconciled = state;
         if applied.changed().await.is_err() {
             return;
         }
@@ -70,20 +73,57 @@ pub(crate) async fn reconcile(member: Arc<Member>) {
     }
 }
 
-async fn reconcile_once(member: &Arc<Member>) -> bool {
-    let state = member.metadata.state();
+/// Reads the creation records of those of these replicas that have one.
+async fn read_records(member: &Member, replicas: Vec<ReplicaId>) -> Option<Vec<ReplicaRecord>> {
+    if replicas.is_empty() {
+        return Some(Vec::new());
+    }
     let records = member.replicas.records().clone();
-    let Ok(Ok(records)) = tokio::task::spawn_blocking(move || records.all()).await else { return false };
+    let read =
+        move || replicas.into_iter().filter_map(|replica| records.get(replica).transpose()).collect::<Result<_, _>>();
+    tokio::task::spawn_blocking(read).await.ok()?.ok()
+}
+
+/// Returns the replicas of this node that have a tombstone, and the records of those that are not deleted or set aside yet.
+async fn with_tombstones(member: &Member, state: &MetadataState) -> Option<(Vec<ReplicaId>, Vec<ReplicaRecord>)> {
+    let replicas = Vec::from_iter(state.tombstones_of(member.identity.node).map(|tombstone| tombstone.replica));
+    let mut records = read_records(member, replicas.clone()).await?;
+    records.retain(|record| record.phase != ReplicaPhase::SetAside);
+    Some((replicas, records))
+}
+
+/// Applies the changes since `reconciled`, and returns true if all have succeeded.
+async fn reconcile_once(member: &Arc<Member>, state: &MetadataState, reconciled: &MetadataState) -> bool {
+    let Some(mut done) = remove_replicas(member, state).await else { return false };
+    let changed = state.changed_topics(reconciled);
+    let changed = changed.iter().filter_map(|topic| state.topic(*topic)).flat_map(TopicRow::partition_ids);
+    let mut partitions = BTreeSet::from_iter(changed);
+    // A replica may have failed before its creation record was saved.
+    partitions.extend(member.replicas.statuses().failed().map(|status| status.partition));
+    done &= create_replicas(member, state, &partitions).await;
+    let now = member.metadata.state();
+    for replica in partitions.iter().flat_map(|partition| member.replicas.running_of(*partition)) {
+        super::maintenance::limit_segments(&now, &replica);
+    }
+    if done && let Some((mut obsolete, records)) = with_tombstones(member, state).await {
+        let live = BTreeSet::from_iter(records.iter().map(|record| record.replica));
+        obsolete.retain(|replica| !live.contains(replica));
+        member.replicas.set_obsolete_tombstones(obsolete);
+    }
+    done
+}
+
+/// Deletes the replicas that have a tombstone, and returns true if all are gone. Returns `None` if the store has failed.
+async fn remove_replicas(member: &Member, state: &MetadataState) -> Option<bool> {
+    let (_, records) = with_tombstones(member, state).await?;
     let mut done = true;
-    let here = records.iter().filter(|record| record.phase != ReplicaPhase::SetAside);
-    let removed: Vec<_> = here.filter_map(|record| Some((record, state.tombstone(record.replica)?))).collect();
+    let removed: Vec<_> =
+        records.iter().filter_map(|record| Some((record, state.tombstone(record.replica)?))).collect();
     if !removed.is_empty() {
         // The tombstones must be on stable storage first. Otherwise, after a crash, half-deleted files could be
         // mistaken for a replica.
         let store = member.replicas.environment().store.clone();
-        if !matches!(tokio::task::spawn_blocking(move || store.flush()).await, Ok(Ok(()))) {
-            return false;
-        }
+        tokio::task::spawn_blocking(move || store.flush()).await.ok()?.ok()?;
     }
     for (record, tombstone) in removed {
         // The files of a damaged replica are kept. A replica that only lacked disk space or an open file is not
@@ -102,36 +142,27 @@ async fn reconcile_once(member: &Arc<Member>) -> bool {
             }
         }
     }
-    let held: BTreeSet<ReplicaId> = records.iter().map(|record| record.replica).collect();
-    let mut missing = Vec::new();
-    let mut recovered = Vec::new();
-    for topic in state.topics() {
-        for (index, replicas) in (0..).zip(&topic.partitions) {
-            // Only the replicas that a partition was created with may initialize its Raft group.
-            let first_members = || match topic.moved.contains(&index) {
-                true => Members::new(),
-                false => replicas.iter().map(|placed| (placed.replica, placed.node)).collect(),
-            };
-            let ours = replicas.iter().filter(|placed| placed.node == member.identity.node);
-            let ours = ours.filter(|placed| !held.contains(&placed.replica));
-            let (recovering, new): (Vec<_>, Vec<_>) =
-                ours.partition(|placed| state.recovery_of(placed.replica).is_some());
-            recovered.extend(
-                recovering.iter().filter_map(|placed: &&Assignment| state.recovery_of(placed.replica).cloned()),
-            );
-            missing.extend(new.into_iter().map(|placed| ReplicaRecord {
-                replica: placed.replica,
-                log: placed.replica,
-                group: GroupId::Partition(PartitionId { topic: topic.id, index }),
-                phase: ReplicaPhase::Creating,
-                first_members: first_members(),
-                segment_bytes: topic.config.segment_bytes,
-            }));
-        }
-    }
-    missing.extend(joining(member, &state).filter(|record| !held.contains(&record.replica)));
+    Some(done)
+}
+
+/// Creates or recovers this node's missing replicas of these partitions. Returns false if that must be repeated.
+async fn create_replicas(member: &Arc<Member>, state: &MetadataState, partitions: &BTreeSet<PartitionId>) -> bool {
+    let placed = partitions.iter().flat_map(|partition| placed_here(member, state, *partition));
+    let mut missing = Vec::from_iter(placed.chain(joining(member, state)));
+    missing.retain(|record| member.replicas.running(record.replica).is_none());
+    let Some(held) = read_records(member, missing.iter().map(|record| record.replica).collect()).await else {
+        return false;
+    };
+    let held = BTreeSet::from_iter(held.iter().map(|record| record.replica));
+    missing.retain(|record| !held.contains(&record.replica));
+    let recovered = Vec::from_iter(missing.iter().filter_map(|record| state.recovery_of(record.replica)));
+    missing.retain(|record| state.recovery_of(record.replica).is_none());
+    let Some(survivors) = read_records(member, recovered.iter().map(|row| row.decided.survivor).collect()).await else {
+        return false;
+    };
+    let mut done = true;
     for chunk in recovered.chunks(OPENED_AT_ONCE) {
-        done &= join_all(chunk.iter().map(|row| recover(member, &records, row))).await.into_iter().all(|done| done);
+        done &= join_all(chunk.iter().map(|row| recover(member, &survivors, row))).await.into_iter().all(|done| done);
     }
     let start_wanted = async |record: ReplicaRecord| {
         // The replica may have been removed since this pass began.
@@ -142,21 +173,27 @@ async fn reconcile_once(member: &Arc<Member>) -> bool {
         }
     };
     stream::iter(missing).for_each_concurrent(CREATED_AT_ONCE, start_wanted).await;
-    let now = member.metadata.state();
-    member.replicas.all_running().iter().for_each(|replica| super::maintenance::limit_segments(&now, replica));
-    // Each applied metadata entry causes a pass, so the records are read again only if there are tombstones to forget.
-    if done && state.tombstones_of(member.identity.node).next().is_some() {
-        let known = member.replicas.records().clone();
-        if let Ok(Ok(records)) = tokio::task::spawn_blocking(move || known.all()).await {
-            let live = records.iter().filter(|record| record.phase != ReplicaPhase::SetAside);
-            let live: BTreeSet<ReplicaId> = live.map(|record| record.replica).collect();
-            let obsolete_tombstones = state.tombstones_of(member.identity.node).map(|tombstone| tombstone.replica);
-            member
-                .replicas
-                .set_obsolete_tombstones(obsolete_tombstones.filter(|replica| !live.contains(replica)).collect());
-        }
-    }
     done
+}
+
+/// Returns the creation record for the replica of a partition that is placed on this node.
+fn placed_here(member: &Member, state: &MetadataState, partition: PartitionId) -> Option<ReplicaRecord> {
+    let topic = state.topic(partition.topic)?;
+    let replicas = state.replicas(partition)?;
+    let replica = replicas.iter().find(|placed| placed.node == member.identity.node)?.replica;
+    // Only the replicas that a partition was created with may initialize its Raft group.
+    let first_members = match topic.moved.contains(&partition.index) {
+        true => Members::new(),
+        false => replicas.iter().map(|placed| (placed.replica, placed.node)).collect(),
+    };
+    Some(ReplicaRecord {
+        replica,
+        log: replica,
+        group: GroupId::Partition(partition),
+        phase: ReplicaPhase::Creating,
+        first_members,
+        segment_bytes: topic.config.segment_bytes,
+    })
 }
 
 /// Recovers a partition from its surviving replica on this node, and returns true when done. If the survivor is

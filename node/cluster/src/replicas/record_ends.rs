@@ -65,7 +65,7 @@ impl Member {
                 _ => None,
             }
         };
-        let mut nodes: Vec<_> = self.peer_statuses.up().iter().map(|peer| peer.node).collect();
+        let mut nodes: Vec<_> = self.peer_statuses.up().into_keys().collect();
         nodes.retain(|node| *node != self.identity.node && !others.is_empty());
         let asked = join_all(nodes.into_iter().map(|node| timeout(limit, ask(node))));
         let (mut ends, responses) = tokio::join!(self.own_record_ends(&partitions), asked);

@@ -75,7 +75,7 @@ async fn restart_failed(cluster: &Cluster, member: &Arc<Member>, attempts: &mut 
     }
     let postponed = member.space.postponed();
     for status in
-        member.replicas.statuses().iter().filter(|status| status.role == ReplicaRole::Failed && !status.in_doubt)
+        member.replicas.statuses().failed().filter(|status| status.role == ReplicaRole::Failed && !status.in_doubt)
     {
         let (replica, slot) = (status.replica, member.replicas.slot(status.replica));
         let must_wait = match &slot {

@@ -76,6 +76,6 @@ pub(super) async fn create_with_leaders(
 }
 
 fn has_leaders(member: &Member, topic: TopicId) -> bool {
-    let (_, topics) = member.look_at_topics(&member.metadata.state(), |id| id == topic);
+    let (_, topics) = member.look_at_topics(&member.metadata.state(), [topic]);
     topics.iter().flat_map(|topic| &topic.partitions).all(|partition| partition.leader.is_some())
 }

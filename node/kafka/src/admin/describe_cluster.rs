@@ -1,5 +1,7 @@
 //! DescribeCluster, and the view of the cluster that it shares with Metadata and FindCoordinator.
 
+use std::sync::Arc;
+
 use quorate_cluster_config::{NodeId, TopicId};
 use quorate_kafka_protocol::{
     ErrorCode,
@@ -30,10 +32,9 @@ pub(crate) async fn handle(
     }
     member.meet_others().await;
     let state = member.metadata.state();
-    let (nodes, _) = cluster_view(session, member, &state, |_| false);
+    let (nodes, _) = cluster_view(session, member, &state, []);
     // Nodes that are down correspond to fenced brokers.
-    let mut fenced =
-        if request.include_fenced_brokers { member.look_at_topics(&state, |_| false).0 } else { Vec::new() };
+    let mut fenced = if request.include_fenced_brokers { member.look_at_topics(&state, []).0 } else { Vec::new() };
     fenced.retain(|node| node.state != NodeState::Up && nodes.iter().all(|listed| listed.id != node.id));
     let fenced = session.client.listener.reachable(member, fenced);
     let described = |(node, broker_id): (&NodeInfo, i32)| DescribeClusterResponseBroker {
@@ -66,10 +67,10 @@ pub(crate) async fn handle(
 pub(crate) fn cluster_view(
     session: &Session,
     member: &Member,
-    state: &MetadataState,
-    is_wanted: impl Fn(TopicId) -> bool,
+    state: &Arc<MetadataState>,
+    wanted: impl IntoIterator<Item = TopicId>,
 ) -> (Vec<NodeInfo>, Vec<TopicInfo>) {
-    let (mut nodes, mut topics) = member.look_at_topics(state, is_wanted);
+    let (mut nodes, mut topics) = member.look_at_topics(state, wanted);
     let is_up = |node: &NodeInfo| node.state == NodeState::Up;
     if 2 * nodes.iter().filter(|node| is_up(node)).count() > nodes.len() {
         nodes.retain(is_up);

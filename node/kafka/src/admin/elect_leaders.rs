@@ -91,12 +91,12 @@ fn result_of(election: Election) -> KafkaError {
 /// Explains for each partition why there is no unclean election.
 fn unclean(
     member: &Member,
-    state: &MetadataState,
+    state: &Arc<MetadataState>,
     wanted: &BTreeSet<PartitionId>,
 ) -> BTreeMap<PartitionId, KafkaError> {
     let ids: BTreeSet<_> = wanted.iter().map(|partition| partition.topic).collect();
     let mut results = BTreeMap::new();
-    for topic in member.look_at_topics(state, |id| ids.contains(&id)).1 {
+    for topic in member.look_at_topics(state, ids).1 {
         for partition in &topic.partitions {
             let result = match partition.leader.is_some() && has_majority(&partition.replicas) {
                 true => ErrorCode::ELECTION_NOT_NEEDED.into(),

@@ -41,7 +41,11 @@ pub(crate) async fn describe(
         }
         wanted
     });
-    let (_, topics) = member.look_at_topics(&state, |id| wanted.as_ref().is_none_or(|wanted| wanted.contains_key(&id)));
+    let ids: Vec<TopicId> = match &wanted {
+        Some(wanted) => wanted.keys().copied().collect(),
+        None => state.topics().map(|topic| topic.id).collect(),
+    };
+    let (_, topics) = member.look_at_topics(&state, ids);
     let described = |topic: &TopicInfo| {
         let indexes = wanted.as_ref().and_then(|wanted| wanted.get(&topic.id));
         let partitions = topic.partitions.iter().filter_map(|partition| own_replica(member, partition));

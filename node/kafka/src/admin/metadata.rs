@@ -73,7 +73,7 @@ async fn handle(
     let bytes = sizes.map(|partitions| TOPIC_BYTES + PARTITION_BYTES * partitions).sum();
     // Without this claim, slow clients that request all topics of a large cluster could exhaust memory.
     let claim = session.memory().extend(claim, bytes).await?;
-    let (nodes, mut topics) = cluster_view(session, member, &state, |id| wanted.contains(&id));
+    let (nodes, mut topics) = cluster_view(session, member, &state, wanted);
     release_stuck(session, member.identity.node, &mut topics);
     let reachable = Reachable { version, nodes: nodes.iter().map(|node| node.id).collect() };
     let described = |topic: &TopicInfo, name: Option<String>| {

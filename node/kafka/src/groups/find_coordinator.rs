@@ -121,7 +121,7 @@ async fn of_transactions(
 
 /// Returns the leaders of the partitions of an internal topic.
 fn leaders(session: &Session, member: &Member, topic: TopicId) -> Coordinators {
-    let (nodes, topics) = describe_cluster::cluster_view(session, member, &member.metadata.state(), |id| id == topic);
+    let (nodes, topics) = describe_cluster::cluster_view(session, member, &member.metadata.state(), [topic]);
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let led = partitions.filter_map(|partition| {
         let (node, node_id) = brokers(&nodes).find(|(node, _)| Some(node.id) == partition.leader)?;

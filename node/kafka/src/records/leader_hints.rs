@@ -45,7 +45,7 @@ pub(super) fn fill(
         return Vec::new();
     }
     let wanted: BTreeSet<TopicId> = found.iter().map(|(id, _)| id.topic).collect();
-    let (nodes, topics) = cluster_view(session, member, &state, |id| wanted.contains(&id));
+    let (nodes, topics) = cluster_view(session, member, &state, wanted);
     let partitions = topics.iter().flat_map(|topic| topic.partitions.iter().map(|partition| (topic.id, partition)));
     let leaders: HashMap<PartitionId, CurrentLeader> = partitions
         .filter_map(|(topic, partition)| {

@@ -1,13 +1,15 @@
+use std::sync::Arc;
+
 use quorate_cluster_config::PartitionId;
 use quorate_protocol::ReplicaRole;
 
 use super::*;
-use crate::peers::ReplicaStatus;
+use crate::{ClusterView, ReplicaStatuses, health::node_status::NodeStatus, peers::ReplicaStatus};
 
 const GIB: u64 = 1 << 30;
 
 /// The status of node 2.
-fn status(log_start_offset: u64, failure: Option<&str>) -> Vec<Arc<NodeStatus>> {
+fn status(log_start_offset: u64, failure: Option<&str>) -> ClusterView {
     let replica = |index| ReplicaStatus {
         replica: ReplicaId(u64::from(index)),
         partition: PartitionId { topic: TopicId(1), index },
@@ -22,8 +24,10 @@ fn status(log_start_offset: u64, failure: Option<&str>) -> Vec<Arc<NodeStatus>> 
         failure: failure.map(Into::into),
         in_doubt: false,
     };
-    let replicas = Arc::new((0..3).map(replica).collect());
-    vec![Arc::new(NodeStatus { node: NodeId(2), low_on_disk: false, levels: LEVELS, replicas })]
+    let mut replicas = ReplicaStatuses::default();
+    (0..3).for_each(|index| _ = replicas.insert(replica(index)));
+    let status = NodeStatus { node: NodeId(2), low_on_disk: false, levels: LEVELS, replicas };
+    ClusterView { nodes: [(status.node, Arc::new(status))].into(), ..ClusterView::default() }
 }
 
 #[test]
@@ -42,8 +46,7 @@ fn a_rebuild_leaves_headroom_except_on_a_successor() {
 #[test]
 fn a_rebuild_leaves_room_for_the_retention_size_if_the_other_disks_have_that() {
     for (free_gib, log_start_offset, rebuilt) in [(40, 0, 2), (20, 0, 3), (40, 5, 3)] {
-        let mut cluster =
-            Cluster { partition_bytes: GIB, statuses: status(log_start_offset, None), ..Cluster::new(4, 3) };
+        let mut cluster = Cluster { partition_bytes: GIB, view: status(log_start_offset, None), ..Cluster::new(4, 3) };
         cluster.set(1, Fitness::Down);
         (2..=3).for_each(|node| cluster.set(node, Fitness::Fit).room_bytes = free_gib * GIB);
         cluster.set(4, Fitness::Fit).room_bytes = 25 * GIB;
@@ -77,7 +80,7 @@ fn replicas_leave_full_disks_although_most_are_full() {
 #[test]
 fn no_replica_leaves_a_filling_disk_if_it_is_damaged_or_the_target_may_lack_its_volume() {
     for (address, failure, moved) in [("a:4", None, 1), ("a:2", None, 0), ("a:4", Some("damaged"), 0)] {
-        let mut cluster = Cluster { statuses: status(0, failure), ..Cluster::new(3, 3) };
+        let mut cluster = Cluster { view: status(0, failure), ..Cluster::new(3, 3) };
         let place = NodePlace { peer_address: address.parse().unwrap(), ..place() };
         cluster.apply(&MetadataCommand::AddNode(Join { token: 7, place, levels: LEVELS }));
         cluster.set(4, Fitness::Fit);

@@ -7,6 +7,10 @@ use quorate_metadata::{LEVELS, MetadataCommand, MetadataReply, NodePlace, Row};
 use quorate_protocol::encoded_size;
 
 use super::*;
+use crate::{
+    health::node_status::{NodeStatus, ReplicaStatuses},
+    peers::ReplicaStatus,
+};
 
 /// The maximum number of replicas of a partition.
 const NODES: u64 = limits::REPLICATION_FACTOR_MAX as u64;
@@ -70,17 +74,13 @@ fn snapshot(state: &MetadataState) -> Snapshot {
     };
     let mut by_node = BTreeMap::<_, Vec<_>>::new();
     statuses.map(status).for_each(|(node, status)| by_node.entry(node).or_default().push(status));
-    let of_node = |(node, mut replicas): (NodeId, Vec<ReplicaStatus>)| {
-        replicas.sort_by_key(|status| status.replica);
-        Arc::new(NodeStatus { node, low_on_disk: false, levels: LEVELS, replicas: replicas.into() })
+    let of_node = |(node, statuses): (NodeId, Vec<ReplicaStatus>)| {
+        let mut replicas = ReplicaStatuses::default();
+        statuses.into_iter().for_each(|status| _ = replicas.insert(status));
+        (node, Arc::new(NodeStatus { node, low_on_disk: false, levels: LEVELS, replicas }))
     };
-    Snapshot {
-        us: NodeId(1),
-        statuses: by_node.into_iter().map(of_node).collect(),
-        leaders: HashMap::new(),
-        up: vec![NodeId(1)],
-        metadata_voters: vec![NodeId(1)],
-    }
+    let view = ClusterView { state: Arc::new(state.clone()), nodes: by_node.into_iter().map(of_node).collect() };
+    Snapshot { view, metadata_voters: vec![NodeId(1)] }
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn all_topics_of_the_largest_cluster_come_page_by_page_and_each_page_fits_into_a
     let snapshot = snapshot(state);
     let (mut names, mut pages, mut bytes, mut after) = (Vec::new(), 0, 0, None);
     loop {
-        let page = snapshot.page(state, 7, after.as_ref(), |_| true);
+        let page = snapshot.page(7, after.as_ref(), |_| true);
         let size = encoded_size(&page).unwrap();
         assert!(size < limits::CLIENT_FRAME_BYTES_MAX as u64 / 2, "page {pages} has {size} bytes");
         (pages, bytes) = (pages + 1, bytes + size);

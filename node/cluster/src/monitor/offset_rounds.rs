@@ -1,0 +1,86 @@
+//! Chooses the polls that also ask for the offsets of partitions without a replica on this node. Pure.
+//!
+//! These offsets only serve reports, and their number grows with the whole cluster. All nodes are asked at the same time, so
+//! that the replicas of a partition can be compared. The pause after such a round follows the number of statuses that it brought.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use quorate_cluster_config::NodeId;
+use tokio::time::Instant;
+
+/// The pause for each status, which allows 20,000 per second.
+const PAUSE_PER_STATUS: Duration = Duration::from_micros(50);
+/// The time without pauses after a response of an older build, which sends all offsets in each response.
+const UNPAUSED_FOR: Duration = Duration::from_secs(2);
+
+/// The schedule of one node.
+#[derive(Debug)]
+pub(crate) struct OffsetRounds {
+    next: Instant,
+    unpaused_until: Instant,
+    /// The nodes that are still to be asked in this round.
+    due: BTreeSet<NodeId>,
+}
+
+impl OffsetRounds {
+    pub(crate) fn new(now: Instant) -> Self {
+        Self { next: now, unpaused_until: now, due: BTreeSet::new() }
+    }
+
+    /// Starts a round among these nodes, unless it has to pause.
+    pub(crate) fn tick(&mut self, nodes: &[NodeId], now: Instant) {
+        if now >= self.next || now < self.unpaused_until {
+            self.next = now;
+            self.due = nodes.iter().copied().collect();
+        }
+    }
+
+    /// Returns true if the poll that is being sent to this node asks for offsets.
+    pub(crate) fn take(&mut self, node: NodeId) -> bool {
+        self.due.remove(&node)
+    }
+
+    /// Records the result of such a poll: the number of statuses, or `None` if it has failed.
+    pub(crate) fn record(&mut self, node: NodeId, statuses: Option<usize>) {
+        match statuses {
+            Some(count) => self.next += PAUSE_PER_STATUS * u32::try_from(count).unwrap_or(u32::MAX),
+            None => _ = self.due.insert(node),
+        }
+    }
+
+    pub(crate) fn record_older_build(&mut self, now: Instant) {
+        self.unpaused_until = now + UNPAUSED_FOR;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the ticks, out of eight in four seconds, at which a node is asked for offsets.
+    fn asked(statuses: Option<usize>, has_older_build: bool) -> Vec<u32> {
+        let began = Instant::now();
+        let mut rounds = OffsetRounds::new(began);
+        let is_asked = |tick: &u32| {
+            let now = began + Duration::from_millis(500) * *tick;
+            rounds.tick(&[NodeId(1), NodeId(2)], now);
+            if has_older_build {
+                rounds.record_older_build(now);
+            }
+            if rounds.take(NodeId(2)) {
+                rounds.record(NodeId(2), Some(10_000));
+            }
+            rounds.take(NodeId(1)).then(|| rounds.record(NodeId(1), statuses)).is_some()
+        };
+        (0..8).filter(is_asked).collect()
+    }
+
+    #[test]
+    fn only_large_rounds_are_followed_by_a_pause() {
+        let all = Vec::from_iter(0..8);
+        assert_eq!(asked(Some(0), false), all);
+        assert_eq!(asked(Some(20_000), false), [0, 3, 6]);
+        assert_eq!(asked(Some(20_000), true), all);
+        assert_eq!(asked(None, false), all);
+    }
+}
