@@ -11,6 +11,8 @@ const BASE_MEMORY_BYTES: u64 = 4 << 30;
 const FACTOR_MAX: u64 = 16;
 /// With less memory than this, the budgets are halved, and with less than half of it, quartered.
 const SMALL_MEMORY_BYTES: u64 = 768 << 20;
+/// A smaller budget would reject HTTP requests that succeed on other machines.
+const BUDGET_BYTES_MIN: u64 = limits::HTTP_BYTES_IN_FLIGHT_DEFAULT;
 /// One writer thread is started for each this many cores. More would make the groups of a commit smaller.
 const CORES_PER_WRITER: u64 = 4;
 const WRITERS_MAX: u64 = 8;
@@ -61,7 +63,7 @@ impl Resources {
             ("limits.http_bytes_in_flight", &mut config.limits.http_bytes_in_flight),
         ];
         for (_, bytes) in budgets.into_iter().filter(|(key, _)| is_default(key)) {
-            *bytes = budget(*bytes).max(*limits::HTTP_BYTES_IN_FLIGHT_BOUNDS.start());
+            *bytes = budget(*bytes).max(BUDGET_BYTES_MIN);
         }
         // Background work must keep up with the appends that the cores can take.
         let rates = [

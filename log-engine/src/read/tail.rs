@@ -94,9 +94,9 @@ impl Tail {
 
     /// Drops the frames that have expired, but none after `evictable_through`.
     pub(crate) fn shrink(&mut self, evictable_through: Option<u64>) {
-        let expired_before = self.cache.expired_before();
+        let expired_through = self.cache.expired_through();
         while evictable_through.is_some_and(|last| self.first <= last)
-            && self.frames.pop_front_if(|oldest| oldest.position < expired_before).is_some()
+            && self.frames.pop_front_if(|oldest| oldest.position <= expired_through).is_some()
         {
             self.first += 1;
         }

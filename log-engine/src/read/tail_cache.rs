@@ -1,7 +1,7 @@
 //! The tail cache: the newest frames of all logs of a node, with a common limit in bytes.
 //!
 //! Frames leave in the order in which they came, whichever log they belong to. So busy logs get the memory, and idle ones
-//! none. The *position* of a frame is the number of bytes that all logs had added before it. A busy log drops its expired
+//! none. The *position* of a frame is the number of bytes that all logs had added up to its end. A busy log drops its expired
 //! frames after each sync, and the cache visits the logs that have become idle.
 //!
 //! Frames that are not on stable storage yet stay in memory, whatever the limit. Their number is bounded by what
@@ -32,21 +32,21 @@ pub(crate) struct TailCache(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    /// A frame expires when this many bytes were added with it and after it. One step less than the limit, because an idle log
+    /// A frame expires when this many bytes were added after it. One step less than the limit, because an idle log
     /// drops its frames up to one step late.
     lifetime: u64,
     /// The distance between visits.
     step: u64,
-    /// The position of the next frame.
+    /// The position of the newest frame.
     end: AtomicU64,
-    /// The logs to visit, by the position before which their frames are.
+    /// The logs to visit, by the position up to which their frames are.
     visits: Mutex<BTreeMap<u64, Vec<Weak<dyn CachedLog>>>>,
     /// The first key of `visits`.
     first_visit: AtomicU64,
 }
 
 impl TailCache {
-    /// A cache of at most `bytes_max` bytes over all logs.
+    /// A cache of at most `bytes_max` bytes over all logs, and one more frame.
     pub(crate) fn new(bytes_max: usize) -> Self {
         let step = (bytes_max as u64 / VISITS).max(1);
         Self(Arc::new(Inner {
@@ -60,20 +60,20 @@ impl TailCache {
 
     /// Returns the position of a new frame of this size.
     pub(super) fn add(&self, bytes: usize) -> u64 {
-        self.0.end.fetch_add(bytes as u64, Relaxed)
+        self.0.end.fetch_add(bytes as u64, Relaxed) + bytes as u64
     }
 
-    /// Returns the position before which frames have expired.
-    pub(super) fn expired_before(&self) -> u64 {
+    /// Returns the position up to which frames have expired.
+    pub(super) fn expired_through(&self) -> u64 {
         self.0.end.load(Relaxed).saturating_sub(self.0.lifetime)
     }
 
-    /// Returns the first visit after a position.
+    /// Returns the first visit that drops the frame at a position.
     pub(super) fn visit_after(&self, position: u64) -> u64 {
-        (position + 1).next_multiple_of(self.0.step)
+        position.next_multiple_of(self.0.step)
     }
 
-    /// Visits a log once the frames before this position have expired.
+    /// Visits a log once the frames up to this position have expired.
     pub(crate) fn plan_visit(&self, position: u64, log: Weak<dyn CachedLog>) {
         let mut visits = self.0.visits.lock();
         visits.entry(position).or_default().push(log);
@@ -82,12 +82,12 @@ impl TailCache {
 
     /// Makes the visits that are due. The caller must not hold the lock of any log.
     pub(crate) fn visit_idle_logs(&self) {
-        let expired_before = self.expired_before();
-        if expired_before < self.0.first_visit.load(Relaxed) {
+        let expired_through = self.expired_through();
+        if expired_through < self.0.first_visit.load(Relaxed) {
             return;
         }
         let mut visits = self.0.visits.lock();
-        let later = visits.split_off(&(expired_before + 1));
+        let later = visits.split_off(&(expired_through + 1));
         let due = std::mem::replace(&mut *visits, later);
         self.0.first_visit.store(visits.keys().next().copied().unwrap_or(u64::MAX), Relaxed);
         drop(visits);

@@ -139,7 +139,7 @@ fn the_tail_cache_is_bounded_but_for_what_is_not_on_stable_storage() {
     let hot = |index: &u64| fixture.read(ReadStart::Index(*index), index + 1, 1).unwrap().1;
     let held: Vec<u64> = (0..40).filter(hot).collect();
     let bytes: usize = held.iter().map(|index| model.frames()[*index as usize].payload.len() + FRAME_OVERHEAD).sum();
-    assert!((3_000..=4_000).contains(&bytes), "{bytes} bytes are held");
+    assert!((3_000..=4_300).contains(&bytes), "{bytes} bytes are held");
     assert_eq!(held, (40 - held.len() as u64..40).collect::<Vec<_>>(), "the newest are held");
 
     fixture.disk.close_syncs();
@@ -149,7 +149,7 @@ fn the_tail_cache_is_bounded_but_for_what_is_not_on_stable_storage() {
     fixture.disk.open_gates();
     done.recv().unwrap().unwrap();
     let held = (0..140).filter(hot).count();
-    assert!((3_000..=4_000).contains(&(held * (100 + FRAME_OVERHEAD))), "{held} frames are held");
+    assert!((3_000..=4_300).contains(&(held * (100 + FRAME_OVERHEAD))), "{held} frames are held");
 }
 
 #[test]

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 /// The pause for each status, which allows 20,000 per second.
 const PAUSE_PER_STATUS: Duration = Duration::from_micros(50);
-/// The time without pauses after a response of an older build, which sends all offsets in each response.
+/// The time without pauses after a node has sent offsets out of turn. The others' would seem to lag behind them.
 const UNPAUSED_FOR: Duration = Duration::from_secs(2);
 
 /// The schedule of one node.
@@ -20,11 +20,13 @@ pub(crate) struct OffsetRounds {
     unpaused_until: Instant,
     /// The nodes that are still to be asked in this round.
     due: BTreeSet<NodeId>,
+    /// The nodes whose last such poll has failed.
+    missed: BTreeSet<NodeId>,
 }
 
 impl OffsetRounds {
     pub(crate) fn new(now: Instant) -> Self {
-        Self { next: now, unpaused_until: now, due: BTreeSet::new() }
+        Self { next: now, unpaused_until: now, due: BTreeSet::new(), missed: BTreeSet::new() }
     }
 
     /// Starts a round among these nodes, unless it has to pause.
@@ -32,23 +34,26 @@ impl OffsetRounds {
         if now >= self.next || now < self.unpaused_until {
             self.next = now;
             self.due = nodes.iter().copied().collect();
+            self.missed.retain(|node| nodes.contains(node));
         }
     }
 
     /// Returns true if the poll that is being sent to this node asks for offsets.
     pub(crate) fn take(&mut self, node: NodeId) -> bool {
-        self.due.remove(&node)
+        self.due.remove(&node) || self.missed.contains(&node)
     }
 
     /// Records the result of such a poll: the number of statuses, or `None` if it has failed.
-    pub(crate) fn record(&mut self, node: NodeId, statuses: Option<usize>) {
+    pub(crate) fn record(&mut self, node: NodeId, statuses: Option<usize>, now: Instant) {
         match statuses {
+            Some(_) if self.missed.remove(&node) => self.record_out_of_turn(now),
             Some(count) => self.next += PAUSE_PER_STATUS * u32::try_from(count).unwrap_or(u32::MAX),
-            None => _ = self.due.insert(node),
+            None => _ = self.missed.insert(node),
         }
     }
 
-    pub(crate) fn record_older_build(&mut self, now: Instant) {
+    /// Records that a node has sent all its offsets, whether or not a round was in progress.
+    pub(crate) fn record_out_of_turn(&mut self, now: Instant) {
         self.unpaused_until = now + UNPAUSED_FOR;
     }
 }
@@ -65,12 +70,12 @@ mod tests {
             let now = began + Duration::from_millis(500) * *tick;
             rounds.tick(&[NodeId(1), NodeId(2)], now);
             if has_older_build {
-                rounds.record_older_build(now);
+                rounds.record_out_of_turn(now);
             }
             if rounds.take(NodeId(2)) {
-                rounds.record(NodeId(2), Some(10_000));
+                rounds.record(NodeId(2), Some(10_000), now);
             }
-            rounds.take(NodeId(1)).then(|| rounds.record(NodeId(1), statuses)).is_some()
+            rounds.take(NodeId(1)).then(|| rounds.record(NodeId(1), statuses, now)).is_some()
         };
         (0..8).filter(is_asked).collect()
     }
@@ -82,5 +87,17 @@ mod tests {
         assert_eq!(asked(Some(20_000), false), [0, 3, 6]);
         assert_eq!(asked(Some(20_000), true), all);
         assert_eq!(asked(None, false), all);
+    }
+
+    #[test]
+    fn a_node_that_responds_late_ends_the_pause_and_one_that_is_down_does_not() {
+        let now = Instant::now();
+        let mut rounds = OffsetRounds::new(now);
+        rounds.record(NodeId(1), Some(100_000), now);
+        for (statuses, has_round) in [(None, false), (None, false), (Some(100_000), true)] {
+            rounds.record(NodeId(2), statuses, now);
+            rounds.tick(&[NodeId(1), NodeId(2)], now);
+            assert_eq!([1, 2].map(|node| rounds.take(NodeId(node))), [has_round, true]);
+        }
     }
 }

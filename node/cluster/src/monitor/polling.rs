@@ -12,7 +12,7 @@ use crate::{
     Member,
     health::peer_status::Reported,
     peers::{
-        Listeners, PeerCalls, ReplicaStatus, StatusChanges, StatusMessage, StatusRequest, VersionedStatus,
+        Listeners, PeerCalls, Removed, ReplicaStatus, StatusChanges, StatusMessage, StatusRequest, VersionedStatus,
         vitals::HEALING_SINCE, within,
     },
 };
@@ -39,7 +39,7 @@ struct Polled {
 enum Received {
     /// This many have changed.
     Changes(usize),
-    /// The node runs an older build, which sends all or none.
+    /// All of them, as after a restart. An older build always sends all, or none.
     Whole,
 }
 
@@ -95,9 +95,9 @@ pub(crate) async fn poll_peers(member: Arc<Member>) {
             Some(ended) = polls.next() => {
                 let Polled { node, with_offsets, has_timed_out, received } = ended;
                 match received {
-                    Some(Received::Whole) => rounds.record_older_build(Instant::now()),
-                    Some(Received::Changes(count)) if with_offsets => rounds.record(node, Some(count)),
-                    None if with_offsets => rounds.record(node, None),
+                    Some(Received::Whole) => rounds.record_out_of_turn(Instant::now()),
+                    Some(Received::Changes(count)) if with_offsets => rounds.record(node, Some(count), Instant::now()),
+                    None if with_offsets => rounds.record(node, None, Instant::now()),
                     Some(Received::Changes(_)) | None => {}
                 }
                 polled.remove(&node);
@@ -149,9 +149,12 @@ async fn ask_status(member: &Member, node: NodeId, client: &PeerCalls, with_offs
     let request = StatusRequest { from: member.identity.node, known, with_offsets };
     let response = client.status_changes(context, request).await.inspect_err(|error| client.discard_after(error));
     let changes = response.ok()?.ok()?;
-    let count = changes.status.replicas.len();
+    let received = match changes.removed {
+ Removed::Listed(_) => Received::Changes(changes.status.replicas.len()),
+ Removed::AllOthers => Received::Whole,
+ };
     member.peer_statuses.take(node, requested, changes, with_offsets);
-    Some(Received::Changes(count))
+    Some(received)
 }
 
 impl Member {

@@ -46,8 +46,8 @@ use crate::{
     registry::AnyReplica,
 };
 
-/// The limit on peer connections, including those in the handshake: six per node, with headroom for reconnects.
-const CONNECTIONS_MAX: u64 = limits::NODES_MAX as u64 * 12;
+/// The limit on peer connections, including those in the handshake: up to nine per node, with headroom for reconnects.
+const CONNECTIONS_MAX: u64 = limits::NODES_MAX as u64 * 15;
 /// The maximum number of concurrent requests on one tarpc connection.
 const RPCS_MAX: usize = 1024;
 /// The time that a request waits for its replica to be created, and the polling interval.

@@ -75,7 +75,9 @@ pub(crate) struct Due {
 
 impl Due {
     pub(crate) fn new(watcher: Watcher) -> Self {
-        Self { watcher, turns: RoundRobin::new(ROUND, CHECKS_PER_ROUND_MAX), troubles: 0 }
+        // What holds back a purge may end without a change of the replica.
+        let checks_max = if watcher == Watcher::Upkeep { usize::MAX } else { CHECKS_PER_ROUND_MAX };
+        Self { watcher, turns: RoundRobin::new(ROUND, checks_max), troubles: 0 }
     }
 
     /// Returns the replicas to check now. Some of them may have been removed.
