@@ -188,3 +188,29 @@ fn failed(statuses: &ReplicaStatuses, state: &MetadataState) -> (Option<Failed>,
     let count = 1 + failed.count();
     (Some(Failed { partition, reason: reason.clone(), count }), count == statuses.count())
 }
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use quorate_cluster_config::{NodeId, ReplicaId, TopicConfig, TopicId, TopicName};
+    use quorate_metadata::{LEVELS, MetadataCommand, NodePlace};
+
+    use super::*;
+    use crate::peers::{ReplicaStatus, status::tests::follower};
+
+    #[test]
+    fn the_stopped_replicas_of_a_deleted_topic_have_not_failed() {
+        let mut state = MetadataState::default();
+        let node = NodeId(1);
+        let place = NodePlace { client_address: "a:1".parse().unwrap(), peer_address: "a:2".parse().unwrap(), rack: None };
+        let name = TopicName::parse("orders").unwrap();
+        let config = TopicConfig { replication_factor: 1, ..TopicConfig::default() };
+        state.apply(&MetadataCommand::RegisterNode { node, metadata_replica: ReplicaId(1), place, levels: LEVELS }, 1);
+        state.apply(&MetadataCommand::CreateTopic { name: name.clone(), config, live: vec![node] }, 2);
+        let mut statuses = ReplicaStatuses::default();
+        statuses.insert(ReplicaStatus { failure: Some("stopped".to_owned()), ..follower(0) });
+        assert!(matches!(failed(&statuses, &state), (Some(Failed { count: 1, .. }), true)));
+        state.apply(&MetadataCommand::DeleteTopic { topic: TopicId(1), name }, 3);
+        assert_eq!(failed(&statuses, &state), (None, false));
+    }
+}

@@ -150,9 +150,9 @@ async fn ask_status(member: &Member, node: NodeId, client: &PeerCalls, with_offs
     let response = client.status_changes(context, request).await.inspect_err(|error| client.discard_after(error));
     let changes = response.ok()?.ok()?;
     let received = match changes.removed {
- Removed::Listed(_) => Received::Changes(changes.status.replicas.len()),
- Removed::AllOthers => Received::Whole,
- };
+        Removed::Listed(_) => Received::Changes(changes.status.replicas.len()),
+        Removed::AllOthers => Received::Whole,
+    };
     member.peer_statuses.take(node, requested, changes, with_offsets);
     Some(received)
 }
