@@ -125,7 +125,8 @@ fn troubles(info: &ClusterInfo, conditions: &[Condition]) -> impl Iterator<Item 
 
 async fn look(watch: Weak<Watch>, host: Arc<dyn Host>) {
     loop {
-        let (looked, seen) = (Instant::now(), host.look_at_changes().await);
+        let looked = Instant::now();
+        let seen = host.look_at_changes().await;
         let Some(watch) = watch.upgrade() else { return };
         match seen {
             Ok(Sight { info, topics, conditions, moves, .. }) => {

@@ -202,7 +202,8 @@ mod tests {
     fn the_stopped_replicas_of_a_deleted_topic_have_not_failed() {
         let mut state = MetadataState::default();
         let node = NodeId(1);
-        let place = NodePlace { client_address: "a:1".parse().unwrap(), peer_address: "a:2".parse().unwrap(), rack: None };
+        let place =
+            NodePlace { client_address: "a:1".parse().unwrap(), peer_address: "a:2".parse().unwrap(), rack: None };
         let name = TopicName::parse("orders").unwrap();
         let config = TopicConfig { replication_factor: 1, ..TopicConfig::default() };
         state.apply(&MetadataCommand::RegisterNode { node, metadata_replica: ReplicaId(1), place, levels: LEVELS }, 1);

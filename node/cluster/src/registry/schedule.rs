@@ -103,7 +103,8 @@ mod tests {
 
     #[test]
     fn each_has_its_turn_once_in_a_period() {
-        let (mut turns, began) = (RoundRobin::new(ROUND, CHECKS_PER_ROUND_MAX), Instant::now());
+        let mut turns = RoundRobin::new(ROUND, CHECKS_PER_ROUND_MAX);
+        let began = Instant::now();
         assert_eq!(turns.take(1_000, began).count(), 0);
         let mut looks = vec![0; 1_000];
         for tick in 1..=40 {
