@@ -293,6 +293,8 @@ fn nodes_that_are_all_overloaded_keep_their_work() {
     let near_each_other = [(2, 3), (3, 2)].map(|(node, other)| (NodeId(node), peer(other, 300, 5, 1))).into();
     let is_slow_at = |usual| slowness(NodeId(1), &own(1), &near_each_other, |_| ms(usual)).is_some();
     assert!(is_slow_at(150) && !is_slow_at(250), "its distance explains the rest");
+    let with_jitter = [(2, 3), (3, 2)].map(|(node, other)| (NodeId(node), peer(other, 420, 30, 1))).into();
+    assert_eq!(slowness(NodeId(1), &own(1), &with_jitter, |_| ms(300)), None);
     assert!(is_slow(900, 1, 1, 10) && !is_slow(900, 1, 1, 200) && !is_slow(200, 1, 1, 1));
     assert!(!can_rely_on(&own(5_000), &peer(3, 1, 1, 3_000)) && can_rely_on(&own(15_000), &peer(3, 1, 1, 3_000)));
     let (stalled, older_build) = (|disk| Vitals { fitness: Fitness::Stalled, ..own(disk) }, Vitals::default());

@@ -111,8 +111,11 @@ pub(super) fn slowness(
         others.sort_unstable();
         // Not the best: among many busy nodes, one is always lucky.
         let median = others.get(others.len().saturating_sub(1) / 2);
-        let limit = usual(node) + SLOW_ROUND_TRIP;
-        ours.zip(median).is_some_and(|(ours, median)| *ours > limit.max(median.saturating_mul(SLOW_FACTOR)))
+        // Jitter adds to a long round trip as it does to the short ones.
+        let excess = ours.map(|ours| ours.saturating_sub(usual(node)));
+        excess
+            .zip(median)
+            .is_some_and(|(excess, median)| excess > SLOW_ROUND_TRIP.max(median.saturating_mul(SLOW_FACTOR)))
     };
     if holds_for_most(&responds_slowly) {
         return Some("it responds far more slowly than the other nodes");
