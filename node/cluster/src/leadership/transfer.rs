@@ -5,6 +5,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    pin::pin,
     sync::Arc,
     time::Duration,
 };
@@ -25,6 +26,8 @@ const URGENT_AT_ONCE: usize = 512;
 pub(crate) const LAG_MAX: u64 = 64;
 /// The time that a stopping node waits for its leadership transfers.
 const STOP_MAX: Duration = Duration::from_secs(5);
+/// A transfer that still waits for its successor after this time is reported. A few large entries can take long.
+const REPORTED_AFTER: Duration = Duration::from_millis(500);
 /// The maximum number of waiting partitions named in a message.
 const NAMED_MAX: usize = 3;
 /// The kind of the condition of a drained node that still leads partitions.
@@ -141,11 +144,22 @@ impl Resignation {
         {
             ready.push((metadata, to));
         }
-        join_all(ready.iter().map(|(replica, to)| async move {
+        let mut transfers = pin!(join_all(ready.iter().map(|(replica, to)| async move {
             let moved = replica.hand_over_if_it_keeps_up(to.replica).await;
             tracing::debug!(group = %replica.group_id(), to = %to.replica, moved, "leadership transfer finished");
-        }))
-        .await;
+        })));
+        if tokio::time::timeout(REPORTED_AFTER, &mut transfers).await.is_ok() {
+            return;
+        }
+        if us.drained {
+            waiting.extend(ready.iter().filter_map(|(replica, to)| {
+                let GroupId::Partition(partition) = replica.group_id() else { return None };
+                let lag = replica.lag_of(to.replica).filter(|lag| *lag > 0)?;
+                Some((partition, Some(Candidate { lag, ..*to })))
+            }));
+            self.report_waiting(member, &waiting);
+        }
+        transfers.await;
     }
 
     /// Reports the partitions that the node still leads, and why: as a condition, and in the log when the set changes.
