@@ -10,7 +10,7 @@ use crate::{
     consumer::ConsumerBuilder,
     error::Error,
     group::GroupConsumerBuilder,
-    producer::{Append, ProducerBuilder, SpareProducers},
+    producer::{Append, LingerDeadlines, ProducerBuilder, SpareProducers},
     routing::{Call, Router},
     table::TableBuilder,
     transaction::TransactionalProducerBuilder,
@@ -22,6 +22,7 @@ pub struct Client {
     router: Arc<Router>,
     timeout: Duration,
     spare_producers: Arc<SpareProducers>,
+    pub(crate) linger_deadlines: Arc<LingerDeadlines>,
 }
 
 impl Client {
@@ -69,7 +70,12 @@ impl Client {
             // A placeholder address for the only reachable node.
             servers = vec![Address::loopback(CLIENT_PORT_DEFAULT)];
         }
-        Self { router: Arc::new(Router::new(servers, connector)), timeout, spare_producers: Arc::default() }
+        Self {
+            router: Arc::new(Router::new(servers, connector)),
+            timeout,
+            spare_producers: Arc::default(),
+            linger_deadlines: Arc::default(),
+        }
     }
 
     /// Returns the timeout of each operation, including retries.

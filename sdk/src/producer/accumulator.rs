@@ -14,6 +14,7 @@ use tokio::sync::{Notify, watch};
 use super::{
     delivery::{BatchCompletion, Delivery, UnobservedFailures},
     error::ProduceError,
+    linger::LingerDeadlines,
 };
 use crate::active_clock;
 
@@ -33,6 +34,8 @@ pub(super) struct OpenBatch {
     pub(super) reserved: usize,
     /// Measured by `active_clock`.
     pub(super) opened_at: Instant,
+    /// The time at which it is sent even if it is not full.
+    pub(super) due_at: Instant,
     pub(super) completion: Arc<BatchCompletion>,
     /// For a conditional batch: the end offset that the partition must have.
     pub(super) expected_end_offset: Option<u64>,
@@ -61,6 +64,7 @@ pub(super) enum BatchChoice {
 pub(super) struct Accumulator {
     partition: PartitionIndex,
     batching: Batching,
+    deadlines: Arc<LingerDeadlines>,
     failures: Arc<UnobservedFailures>,
     state: Mutex<State>,
     changed: Notify,
@@ -79,9 +83,14 @@ struct State {
 }
 
 impl Accumulator {
-    pub(super) fn new(partition: PartitionIndex, batching: Batching, failures: Arc<UnobservedFailures>) -> Self {
+    pub(super) fn new(
+        partition: PartitionIndex,
+        batching: Batching,
+        deadlines: Arc<LingerDeadlines>,
+        failures: Arc<UnobservedFailures>,
+    ) -> Self {
         let (state, changed, ended) = (Mutex::default(), Notify::new(), watch::Sender::new(false));
-        Self { partition, batching, failures, state, changed, ended }
+        Self { partition, batching, deadlines, failures, state, changed, ended }
     }
 
     /// Adds a record for which `reserved` bytes of the producer's buffer are held. `batch_bytes_max` is the topic's
@@ -160,7 +169,9 @@ impl Accumulator {
     fn new_batch(&self, state: &mut State, builder: BatchBuilder) -> OpenBatch {
         let completion = Arc::new(BatchCompletion::new(self.partition, Arc::clone(&self.failures)));
         state.unfinished.push_back(Arc::clone(&completion));
-        OpenBatch { builder, reserved: 0, opened_at: active_clock::now(), completion, expected_end_offset: None }
+        let opened_at = active_clock::now();
+        let due_at = self.deadlines.of_new_batch(self.batching.linger, opened_at);
+        OpenBatch { builder, reserved: 0, opened_at, due_at, completion, expected_end_offset: None }
     }
 
     /// Puts taken batches back, in front of all others.
@@ -183,7 +194,7 @@ impl Accumulator {
             return Some(ready);
         }
         let closed = state.closed;
-        state.open.take_if(|open| closed || now >= open.opened_at + self.batching.linger)
+        state.open.take_if(|open| closed || now >= open.due_at)
     }
 
     /// Returns the time at which [`take_due`](Self::take_due) will return a batch.
@@ -192,7 +203,7 @@ impl Accumulator {
         match (state.ready.front(), &state.open) {
             (Some(ready), _) => Some(ready.opened_at),
             (None, Some(open)) if state.closed => Some(open.opened_at),
-            (None, Some(open)) => Some(open.opened_at + self.batching.linger),
+            (None, Some(open)) => Some(open.due_at),
             (None, None) => None,
         }
     }
@@ -269,7 +280,7 @@ mod tests {
 
     fn accumulator(batch_bytes: usize, linger: Duration) -> Accumulator {
         let batching = Batching { batch_bytes, linger, compression: Compression::None };
-        Accumulator::new(0, batching, Arc::default())
+        Accumulator::new(0, batching, Arc::default(), Arc::default())
     }
 
     fn push(accumulator: &Accumulator, bytes: usize) {

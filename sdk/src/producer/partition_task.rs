@@ -60,7 +60,9 @@ pub(super) struct PartitionTask {
 impl PartitionTask {
     /// Starts the task of a partition. It ends when the accumulator it returns is closed and everything is delivered.
     pub(super) fn spawn(partition: PartitionIndex, shared: &Arc<Shared>) -> Arc<Accumulator> {
-        let accumulator = Arc::new(Accumulator::new(partition, shared.settings.batching, Arc::clone(&shared.failures)));
+        let deadlines = Arc::clone(&shared.client.linger_deadlines);
+        let accumulator =
+            Arc::new(Accumulator::new(partition, shared.settings.batching, deadlines, Arc::clone(&shared.failures)));
         let epoch = shared.transaction.as_ref().map_or(0, |transaction| transaction.producer.epoch);
         let task = Self {
             partition,

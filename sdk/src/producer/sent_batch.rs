@@ -65,7 +65,7 @@ impl SentBatch {
         }
         let (opened_at, expected_end_offset) = (self.opened_at, self.expected_end_offset);
         let (completion, reserved) = self.pending.release();
-        Ok(OpenBatch { builder, reserved, opened_at, completion, expected_end_offset })
+        Ok(OpenBatch { builder, reserved, opened_at, due_at: opened_at, completion, expected_end_offset })
     }
 }
 
