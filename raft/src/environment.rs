@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use openraft::{Config, SnapshotPolicy};
+use openraft::{Config, SnapshotPolicy, StepDownPolicy};
 use quorate_archive::Archives;
 use quorate_cluster_config::{ClusterId, GroupId, GroupKind, RaftConfig, ReplicaId, limits};
 use quorate_key_index::KeyIndexes;
@@ -149,6 +149,12 @@ impl Environment {
             // A follower's disk may lose acknowledged entries without a trace in its log. Without this the follower would not get
             // them again until another leader is elected. Entries on a majority stay committed. `network` logs the loss.
             allow_log_reversion: Some(true),
+            // The task that watches for this would take 3 kB of each replica. See `RaftReplica::step_down`.
+            removed_leader_step_down: if timers {
+                Config::default().removed_leader_step_down
+            } else {
+                StepDownPolicy::Never
+            },
             backoff: Some(if timers { TIMED_APPEND_BACKOFF } else { APPEND_BACKOFF }.to_owned()),
             ..Config::default()
         };

@@ -73,6 +73,23 @@ impl RaftReplica {
         }
     }
 
+    /// Offers the leadership to the best voter and becomes a learner, because the committed membership at `removal` lacks this
+    /// leader. If that fails or is never called, the voters notice that their leader is no member, and hold an election.
+    pub(crate) fn step_down(&self, removal: LogId) {
+        let raft = self.raft().clone();
+        let metrics = raft.metrics().borrow_watched().clone();
+        let voters: Vec<ReplicaId> = metrics.membership_config.membership().voter_ids().collect();
+        let others = voters.iter().filter(|voter| **voter != self.id());
+        let to = metrics.replication.as_ref().and_then(|matched| successor(others, matched, None));
+        tokio::spawn(async move {
+            if let Some((to, _)) = to {
+                drop(raft.trigger().transfer_leader(to).await);
+                tokio::time::sleep(TAKE_UP_MAX).await;
+            }
+            drop(raft.trigger().refresh_server_state(Some(metrics.vote), Some(removal)).await);
+        });
+    }
+
     /// Runs a transfer in its own task. If it ended with a cancelled caller, a failure would go unnoticed, and this
     /// replica would remain a leader that accepts no proposals.
     pub(crate) fn start_transfer(&self, to: ReplicaId) -> JoinHandle<bool> {

@@ -10,7 +10,7 @@ mod rolling;
 use std::{
     fmt, io,
     ops::{RangeBounds, RangeInclusive},
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 
@@ -67,7 +67,8 @@ struct Shared {
     snapshots: Snapshots,
     catch_up: CatchUp,
     windows: Mutex<TimeWindows>,
-    durable_end: watch::Sender<DurableEnd>,
+    /// Only the metadata log has one.
+    durable_end: OnceLock<watch::Sender<DurableEnd>>,
     vote_write_time: Mutex<Duration>,
 }
 
@@ -83,8 +84,12 @@ impl Shared {
     fn send_durable_end(&self) {
         match &self.partition {
             Some(partition) => partition.note_change(),
-            None => modify_quietly(&self.durable_end, |end| *end = durable_end(&self.log)),
+            None => modify_quietly(self.durable_end(), |end| *end = durable_end(&self.log)),
         }
+    }
+
+    fn durable_end(&self) -> &watch::Sender<DurableEnd> {
+        self.durable_end.get_or_init(|| watch::Sender::new(durable_end(&self.log)))
     }
 
     /// Hands a checkpoint to the log, unless the log was truncated since: another segment may now begin at the same
@@ -111,7 +116,7 @@ impl LogStore {
         let OpenedLog { log, committed, scanned_from, mut memberships, snapshots } = opened;
         memberships.settle(committed);
         let shared = Arc::new(Shared {
-            durable_end: watch::Sender::new(durable_end(&log)),
+            durable_end: OnceLock::new(),
             windows: Mutex::new(TimeWindows::behind(log.newest_time_ms())),
             log,
             order: Mutex::new(()),
@@ -146,7 +151,7 @@ impl LogStore {
 
     /// Follows the durable end of the metadata log. The log of a partition does not publish its own.
     pub(crate) fn durable_end(&self) -> watch::Receiver<DurableEnd> {
-        self.0.durable_end.subscribe()
+        self.0.durable_end().subscribe()
     }
 
     /// The greatest log id that is both committed and on this replica's stable storage. Only this one may be saved

@@ -280,7 +280,13 @@ impl RaftReplica {
             Precondition::CommittedLeaderId { committed_leader_id: view.term.into() },
         ];
         match self.raft().change_membership_if(change, false, conditions).await {
-            Ok(_) => Ok(StepProgress::Done),
+            Ok(changed) => {
+                let is_removed = changed.membership.as_ref().is_some_and(|now| now.get_node(&self.id()).is_none());
+                if is_removed && !self.has_timers() {
+                    self.step_down(changed.log_id);
+                }
+                Ok(StepProgress::Done)
+            }
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
                 Err(StepError::NotLeader { leader: forward.leader_node })
             }

@@ -1,4 +1,6 @@
 //! openraft's state machine trait, implemented for partitions and for the metadata group.
+//!
+//! Rare operations are boxed: each replica has a task that is as large as the largest of these futures.
 
 use std::{io, sync::Arc};
 
@@ -50,10 +52,39 @@ impl StateMachine {
         }
         let applied = match &self.machine {
             Machine::Partition(machine) => machine.apply(entry),
-            Machine::Metadata(machine) => machine.apply(entry, &self.membership).await?,
+            Machine::Metadata(machine) => Box::pin(machine.apply(entry, &self.membership)).await?,
         };
         self.applied = Some(entry.log_id);
         Ok(applied)
+    }
+
+    /// Continues from a snapshot, once it is on stable storage. If the log has the snapshot's last entry, the log stays as it is.
+    async fn install(&mut self, meta: &SnapshotMeta, data: Bytes) -> Result<(), io::Error> {
+        let malformed =
+            |reason: String| io::Error::new(io::ErrorKind::InvalidData, format!("invalid snapshot: {reason}"));
+        let Some(last) = meta.last_log_id else {
+            return Err(malformed("it covers no entry".to_owned()));
+        };
+        let state = self.decode(meta, data.clone()).map_err(malformed)?;
+        let snapshot = Snapshot { meta: meta.clone(), snapshot: data };
+        let behind = !self.store.holds(last);
+        if behind {
+            let restarted = self.store.restart_behind(last, &state, &snapshot)?;
+            restarted.await.map_err(io::Error::other)??;
+        }
+        match (&self.machine, &state) {
+            (Machine::Partition(machine), GroupState::Partition(state)) => {
+                if !behind {
+                    machine.skip_through(last.index, state);
+                }
+                self.store.snapshots().install(snapshot, behind);
+            }
+            (Machine::Metadata(machine), GroupState::Metadata(state)) => machine.install(meta, state).await?,
+            _ => return Err(malformed("it is of the wrong kind (partition or metadata)".to_owned())),
+        }
+        self.applied = Some(last);
+        self.membership = meta.last_membership.clone();
+        Ok(())
     }
 
     /// Decodes the state of a snapshot, and checks that it fits `meta`.
@@ -119,33 +150,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         }
     }
 
-    /// Continues from a snapshot, once it is on stable storage. If the log has the snapshot's last entry, the log stays as it is.
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, data: Bytes) -> Result<(), io::Error> {
-        let malformed =
-            |reason: String| io::Error::new(io::ErrorKind::InvalidData, format!("invalid snapshot: {reason}"));
-        let Some(last) = meta.last_log_id else {
-            return Err(malformed("it covers no entry".to_owned()));
-        };
-        let state = self.decode(meta, data.clone()).map_err(malformed)?;
-        let snapshot = Snapshot { meta: meta.clone(), snapshot: data };
-        let behind = !self.store.holds(last);
-        if behind {
-            let restarted = self.store.restart_behind(last, &state, &snapshot)?;
-            restarted.await.map_err(io::Error::other)??;
-        }
-        match (&self.machine, &state) {
-            (Machine::Partition(machine), GroupState::Partition(state)) => {
-                if !behind {
-                    machine.skip_through(last.index, state);
-                }
-                self.store.snapshots().install(snapshot, behind);
-            }
-            (Machine::Metadata(machine), GroupState::Metadata(state)) => machine.install(meta, state).await?,
-            _ => return Err(malformed("it is of the wrong kind (partition or metadata)".to_owned())),
-        }
-        self.applied = Some(last);
-        self.membership = meta.last_membership.clone();
-        Ok(())
+        Box::pin(self.install(meta, data)).await
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {

@@ -154,6 +154,7 @@ impl Tracker {
     /// Counts all entries up to this log index as applied: their effects came with a snapshot that ends there.
     pub fn skip_through(&mut self, index: u64) {
         while self.unapplied.pop_front_if(|first| first.index <= index).is_some() {}
+        self.release_if_idle();
     }
 
     /// The state before the entry at this log index. That entry must not be applied yet; it may be the next one to come.
@@ -193,6 +194,7 @@ impl Tracker {
     /// The outcome of the next entry to be applied; `None` if that is one of Raft's own.
     pub fn apply(&mut self, index: u64) -> Option<Outcome> {
         let next = self.unapplied.pop_front();
+        self.release_if_idle();
         assert_eq!(next.as_ref().map(|next| next.index), Some(index), "entries are applied in order, once");
         next.and_then(|next| next.decided).map(|(outcome, _)| outcome)
     }
@@ -200,6 +202,13 @@ impl Tracker {
     /// The log index of the next entry to be applied, if the log has it.
     pub fn next_unapplied(&self) -> Option<u64> {
         self.unapplied.front().map(|next| next.index)
+    }
+
+    /// A node has thousands of idle partitions.
+    fn release_if_idle(&mut self) {
+        if self.unapplied.is_empty() {
+            self.unapplied = VecDeque::new();
+        }
     }
 
     fn push(&mut self, index: u64, decided: Option<(Outcome, Undo)>) {

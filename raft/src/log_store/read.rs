@@ -5,14 +5,18 @@ use std::{io, time::Duration};
 use quorate_log_engine::{ReadPlan, ReadStart};
 
 use super::{LogStore, OUTDATED_READS_MAX};
-use crate::{codec, types::Entry};
+use crate::{BoxFuture, codec, types::Entry};
 
 /// Pause before the next try while no file can be opened.
 const SHORTAGE_PAUSE: Duration = Duration::from_millis(100);
 
 impl LogStore {
-    /// Entries from `start` on.
-    pub(super) async fn read(&self, start: u64, end: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
+    /// Entries from `start` on. Boxed, because the tasks of idle replicas would otherwise keep space for it.
+    pub(super) fn read(&self, start: u64, end: u64, bytes_max: usize) -> BoxFuture<'_, io::Result<Vec<Entry>>> {
+        Box::pin(self.read_entries(start, end, bytes_max))
+    }
+
+    async fn read_entries(&self, start: u64, end: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
         let mut tries = 0;
         loop {
             let frames = match self.0.log.plan_read(ReadStart::Index(start), end, bytes_max) {

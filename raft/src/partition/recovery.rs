@@ -1,6 +1,6 @@
 //! Rebuilds a partition's state while its log is opened.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use quorate_log_engine::RecoveredEntry;
 use quorate_partition_state::{PartitionState, Tracker};
@@ -9,11 +9,19 @@ use super::{PartitionMachine, machine::Committed};
 use crate::{clock::WallClock, types::LogId};
 
 /// The state of a partition after the entries read so far.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct PartitionRecovery {
     tracker: Tracker,
     /// The last state that is known to be committed. Its log index is set at the end.
     committed: Committed,
+}
+
+impl Default for PartitionRecovery {
+    fn default() -> Self {
+        // Its parts are copied on write, so partitions that never change them share their memory.
+        static EMPTY: LazyLock<PartitionState> = LazyLock::new(PartitionState::default);
+        Self { tracker: Tracker::new(EMPTY.clone()), committed: Committed::before(0, &EMPTY) }
+    }
 }
 
 impl PartitionRecovery {

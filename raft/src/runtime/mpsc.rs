@@ -19,9 +19,6 @@ use tokio::task::coop;
 
 use super::register;
 
-/// The number of slots that an empty queue keeps. After a burst it frees the others: a node has thousands of queues.
-pub(crate) const SLOTS_KEPT: usize = 32;
-
 /// openraft's name for the queues of this module.
 pub(crate) struct Queues;
 
@@ -57,12 +54,8 @@ impl<T> State<T> {
         let message = self.messages.pop_front()?;
         let unblocked = self.offer_slot();
         if self.messages.is_empty() {
-            if self.messages.capacity() > SLOTS_KEPT {
-                self.messages = VecDeque::new();
-            } else {
-                // Begins at the first slot again: that memory is still in the CPU cache.
-                self.messages.clear();
-            }
+            // A node has thousands of idle queues. The next queue that needs slots gets these, which are in the CPU cache.
+            self.messages = VecDeque::new();
         }
         Some((message, unblocked))
     }

@@ -19,7 +19,7 @@ use openraft::{
 
 use super::{
     Runtime,
-    mpsc::{NotSent, Queues, SLOTS_KEPT, Sender, queue},
+    mpsc::{NotSent, Queues, Sender, queue},
     watch::Watches,
 };
 
@@ -167,7 +167,7 @@ fn a_queue_returns_the_memory_of_a_burst() {
     }
     assert!(receiver.slots() >= 1_000);
     assert!((0..1_000).all(|message| receiver.try_recv() == Ok(message)));
-    assert!(receiver.slots() <= SLOTS_KEPT);
+    assert_eq!(receiver.slots(), 0);
 }
 
 /// A proposal on its way into a replica may hold the last handle of that replica.
