@@ -12,6 +12,7 @@ use std::{
 pub struct PinnedDirectory {
     path: PathBuf,
     stable_path: PathBuf,
+    id: DirectoryId,
     handle: File,
 }
 
@@ -35,7 +36,7 @@ impl PinnedDirectory {
         let id = DirectoryId::from(handle.metadata()?);
         let link = PathBuf::from(format!("/proc/self/fd/{}", handle.as_raw_fd()));
         let has_link = fs::metadata(&link).is_ok_and(|found| DirectoryId::from(found) == id);
-        Ok(Self { path: path.to_owned(), stable_path: if has_link { link } else { path.to_owned() }, handle })
+        Ok(Self { path: path.to_owned(), stable_path: if has_link { link } else { path.to_owned() }, id, handle })
     }
 
     /// Returns the path by which it was opened, for messages.
@@ -65,8 +66,8 @@ impl PinnedDirectory {
     /// If it leads to another directory, or to none. Other errors prove neither, and are left to the next operation.
     pub fn check(&self) -> io::Result<&Path> {
         let is_replaced = match fs::metadata(&self.path) {
-            // A file system that has failed and was unmounted may not even describe its directory.
-            Ok(found) => !self.id().is_ok_and(|id| id == DirectoryId::from(found)),
+            // The open handle keeps the numbers from being reused.
+            Ok(found) => self.id != DirectoryId::from(found),
             Err(error) => matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
         };
         if is_replaced {
