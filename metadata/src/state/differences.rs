@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeSet, ptr, sync::Arc};
 
-use quorate_cluster_config::TopicId;
+use quorate_cluster_config::{PartitionId, TopicId};
 
 use super::{Map, MetadataState};
 
@@ -15,6 +15,25 @@ impl MetadataState {
         let mut changed = changed_keys(&before.topics, &self.topics);
         changed.extend(changed_keys(&before.options, &self.options));
         changed.extend(changed_keys(&before.moves, &self.moves).iter().map(|partition| partition.topic));
+        changed
+    }
+
+    /// The existing partitions whose replicas, reassignment or topic settings have changed since `before`.
+    #[must_use]
+    pub fn changed_partitions(&self, before: &Self) -> BTreeSet<PartitionId> {
+        let mut changed = changed_keys(&before.moves, &self.moves);
+        let with_new_options = changed_keys(&before.options, &self.options);
+        let topics = changed_keys(&before.topics, &self.topics);
+        for topic in topics.union(&with_new_options).filter_map(|id| self.topic(*id)) {
+            let old = before
+                .topic(topic.id)
+                .filter(|old| old.config == topic.config && !with_new_options.contains(&topic.id));
+            let differs = |partition: &PartitionId| {
+                let index = partition.index as usize;
+                old.is_none_or(|old| old.partitions.get(index) != topic.partitions.get(index))
+            };
+            changed.extend(topic.partition_ids().filter(differs));
+        }
         changed
     }
 

@@ -7,8 +7,10 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::Member;
 
-/// The files used by RocksDB, peer connections, listeners, threads, and in-flight reads and syncs.
-const OTHER_FILES: u64 = 256;
+/// The files used by RocksDB, listeners, threads, and in-flight reads and syncs.
+const OTHER_FILES: u64 = 220;
+/// The connections to and from one other node: for requests, for pings, and the lanes.
+const FILES_PER_PEER: u64 = 18;
 
 /// The limit to use if the system sets none, or a higher one than a process can actually use.
 #[cfg(target_os = "macos")]
@@ -41,16 +43,15 @@ pub fn replicas_max() -> usize {
 }
 
 /// Returns the maximum number of open files that a node may need.
-fn needed(config: &NodeConfig, replicas: u64) -> u64 {
+fn needed(config: &NodeConfig, peers: u64, replicas: u64) -> u64 {
     let connections = u64::from(config.limits.client_connections) + u64::from(config.limits.http_connections);
     let settings = u64::from(config.log.open_segments_max) + connections;
-    settings + OTHER_FILES + replicas
+    settings + OTHER_FILES + peers * FILES_PER_PEER + replicas
 }
 
-/// Returns the warning for a node whose open file limit may be too low. `postponed` replicas could not be opened, and
+/// Returns the warning for a node whose open file limit may be too low. `postponed` of its replicas could not be opened, and
 /// `waiting` logs cannot create their next segments.
-fn shortage(limit: u64, config: &NodeConfig, replicas: u64, postponed: u64, waiting: u64) -> Option<String> {
-    let needed = needed(config, replicas + postponed);
+fn shortage(limit: u64, needed: u64, replicas: u64, postponed: u64, waiting: u64) -> Option<String> {
     if needed <= limit && postponed + waiting == 0 {
         return None;
     }
@@ -59,17 +60,18 @@ fn shortage(limit: u64, config: &NodeConfig, replicas: u64, postponed: u64, wait
         count => format!("{count} of its replicas are waiting for file descriptors; "),
     };
     Some(format!(
-        "{waiting}its open file limit is {limit}, but its settings and {} replicas may need {needed}; raise the hard limit (LimitNOFILE= in a systemd unit, ulimit -Hn in a shell) and restart the node, or use fewer partitions",
-        replicas + postponed
+        "{waiting}its open file limit is {limit}, but its settings and {replicas} replicas may need {needed}; raise the hard limit (LimitNOFILE= in a systemd unit, ulimit -Hn in a shell) and restart the node, or use fewer partitions"
     ))
 }
 
 /// Returns the condition of a node that may run out of file descriptors, or already has.
 pub(crate) fn condition(member: &Member) -> Option<Condition> {
     let postponed = member.space.postponed().values().filter(|shortage| **shortage == Shortage::Files).count() as u64;
-    let running = member.replicas.all_running().len() as u64;
+    let replicas = member.replicas.count() as u64;
     let waiting = member.replicas.environment().engine.stats().writers.waiting_logs;
-    let message = shortage(limit(), &member.config, running, postponed, waiting)?;
+    let peers = member.directory.nodes().len().saturating_sub(1) as u64;
+    let needed = needed(&member.config, peers, replicas);
+    let message = shortage(limit(), needed, replicas, postponed, waiting)?;
     Some(Condition {
         node: member.identity.node,
         kind: "open_files".to_owned(),
@@ -85,14 +87,15 @@ mod tests {
     #[test]
     fn a_node_says_when_its_files_can_run_out() {
         let config = NodeConfig::new("/data");
-        let enough = needed(&config, 1_000);
-        assert_eq!(shortage(enough, &config, 1_000, 0, 0), None);
-        let can = shortage(enough, &config, 1_001, 0, 0).unwrap_or_default();
+        let enough = needed(&config, 2, 1_000);
+        assert!(needed(&config, 63, 0) > enough, "many peers count like many replicas");
+        assert_eq!(shortage(enough, enough, 1_000, 0, 0), None);
+        let can = shortage(enough, needed(&config, 2, 1_001), 1_001, 0, 0).unwrap_or_default();
         assert!(
             can.starts_with(&format!("its open file limit is {enough},")) && can.contains("1001 replicas"),
             "{can}"
         );
-        let has = shortage(enough, &config, 11, 2, 1).unwrap_or_default();
+        let has = shortage(enough, enough, 13, 2, 1).unwrap_or_default();
         assert!(has.starts_with("3 of its replicas are waiting") && has.contains("13 replicas"), "{has}");
     }
 }

@@ -12,6 +12,8 @@ use crate::{TopicAlteration, client::Client, connection::NodeApi, error::Error, 
 
 /// The polling interval while waiting for the partitions of a new topic to elect leaders.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Added for each partition, because describing a large topic takes CPU time from the node that creates it.
+const LEADER_POLL_PER_PARTITION: Duration = Duration::from_micros(50);
 
 impl Client {
     /// Creates a topic and waits, up to the client's timeout, until every partition has a leader. If the timeout
@@ -91,10 +93,11 @@ impl Client {
     async fn wait_for_leaders(&self, mut topic: TopicInfo, deadline: Instant) -> TopicInfo {
         while topic.partitions.is_empty() || topic.partitions.iter().any(|partition| partition.leader.is_none()) {
             let now = Instant::now();
-            if now + LEADER_POLL_INTERVAL >= deadline {
+            let pause = LEADER_POLL_INTERVAL + LEADER_POLL_PER_PARTITION * topic.config.partitions;
+            if now + pause >= deadline {
                 break;
             }
-            tokio::time::sleep(LEADER_POLL_INTERVAL).await;
+            tokio::time::sleep(pause).await;
             let call = Call::new(format!("look up topic {}", topic.name), deadline.saturating_duration_since(now))
                 .about(Place::of_topic(&topic.name));
             match self.one_topic(call, TopicSelector::Id(topic.id)).await {

@@ -254,3 +254,19 @@ fn after_a_recovery_of_the_metadata_no_id_is_given_twice_and_nothing_begins_anew
     let topic = state.topic(topic).unwrap();
     assert_eq!(topic.moved.len(), topic.partitions.len());
 }
+
+#[test]
+fn each_step_of_a_move_changes_only_its_partition() {
+    let (mut state, topic) = four_nodes();
+    assert_eq!(state.changed_partitions(&MetadataState::default()).len(), 3);
+    let wanted = change(topic, 1, Some(4), Some(2));
+    let mut before = state.clone();
+    start(&mut state, &[wanted]);
+    loop {
+        assert_eq!(Vec::from_iter(state.changed_partitions(&before)), [wanted.partition]);
+        let Some(row) = state.move_of(wanted.partition).copied() else { break };
+        before = state.clone();
+        advance(&mut state, row);
+    }
+    assert!(state.changed_partitions(&state.clone()).is_empty());
+}

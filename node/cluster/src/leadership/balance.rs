@@ -37,6 +37,10 @@ const YOUNG_FOR: usize = 10;
 /// The time without a new topic after which coordinators move to even out other partitions. A move interrupts Kafka's group members.
 const COORDINATORS_STAY_FOR: Duration = Duration::from_secs(30);
 
+/// The least time between two computations of the preferred leaders, for each partition, unless the nodes have changed. While
+/// replicas move, the placement changes all the time.
+const PAUSE_PER_PARTITION: Duration = Duration::from_micros(400);
+
 /// The preferred leaders, with the inputs from which they were computed.
 struct Preferred {
     state: Arc<MetadataState>,
@@ -45,6 +49,13 @@ struct Preferred {
     /// The log index at which the newest of the included topics was created.
     newest_topic: Option<u64>,
     leaders: BTreeMap<PartitionId, NodeId>,
+    computed_at: Instant,
+}
+
+impl Preferred {
+    fn is_recent(&self) -> bool {
+        self.computed_at.elapsed() < PAUSE_PER_PARTITION * u32::try_from(self.leaders.len()).unwrap_or(u32::MAX)
+    }
 }
 
 /// A leader replica on this node.
@@ -140,17 +151,21 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
             }
             newest => newest,
         };
-        let still_holds = |before: &Preferred| {
-            before.eligible == eligible
-                && before.newest_topic == newest_included
-                && state.has_same_placement(&before.state)
-        };
-        let preferred = match preferred_before.take().filter(still_holds) {
+        let still_holds =
+            |before: &Preferred| before.newest_topic == newest_included && state.has_same_placement(&before.state);
+        let is_kept = |before: &Preferred| before.eligible == eligible && (still_holds(before) || before.is_recent());
+        let preferred = match preferred_before.take().filter(is_kept) {
             Some(preferred) => preferred,
             None => {
                 leaders.misplaced = None;
                 let leaders = prefer(&member, young_from).await;
-                Preferred { state: state.clone(), eligible, newest_topic: newest_included, leaders }
+                Preferred {
+                    state: state.clone(),
+                    eligible,
+                    newest_topic: newest_included,
+                    leaders,
+                    computed_at: Instant::now(),
+                }
             }
         };
         let preferred = &*preferred_before.insert(preferred);
@@ -159,6 +174,10 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
                 .get_or_insert_default()
                 .advance(&member, us, &member.replicas.leading(), &preferred.leaders)
                 .await;
+            continue;
+        }
+        // Other nodes may have a newer result, and would pass the leadership back.
+        if !still_holds(preferred) {
             continue;
         }
         let groups = state
@@ -183,7 +202,7 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
         let from = turn % moves.len().max(1);
         moves.rotate_left(from);
         // On a starved node, many transfers at once would time out, and each would cost an election.
-        let share = member.replicas.all_running().len() / REPLICAS_PER_TRANSFER;
+        let share = member.replicas.count() / REPLICAS_PER_TRANSFER;
         let count = if member.delays.is_starved() { TRANSFERS_AT_ONCE } else { TRANSFERS_AT_ONCE.max(share) };
         moves.truncate(count);
         turn = turn.wrapping_add(count);

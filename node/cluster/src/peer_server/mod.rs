@@ -50,9 +50,10 @@ use crate::{
 const CONNECTIONS_MAX: u64 = limits::NODES_MAX as u64 * 15;
 /// The maximum number of concurrent requests on one tarpc connection.
 const RPCS_MAX: usize = 1024;
-/// The time that a request waits for its replica to be created, and the polling interval.
-const REPLICA_TIMEOUT: Duration = Duration::from_millis(500);
-const REPLICA_POLL: Duration = Duration::from_millis(5);
+/// The time that a request waits for its replica to be created, and the first and the longest polling interval.
+const REPLICA_TIMEOUT: Duration = Duration::from_secs(1);
+const REPLICA_POLL_MIN: Duration = Duration::from_millis(5);
+const REPLICA_POLL_MAX: Duration = Duration::from_millis(80);
 /// The pause after an `accept` error, such as running out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -175,12 +176,14 @@ impl PeerServer {
     /// partition would have no leader for a second.
     async fn replica(&self, id: ReplicaId) -> Option<AnyReplica> {
         let deadline = Instant::now() + REPLICA_TIMEOUT;
+        let mut pause = REPLICA_POLL_MIN;
         loop {
             let replica = self.cluster.replica(id);
             if replica.is_some() || Instant::now() >= deadline {
                 return replica;
             }
-            tokio::time::sleep(REPLICA_POLL).await;
+            tokio::time::sleep(pause).await;
+            pause = (2 * pause).min(REPLICA_POLL_MAX);
         }
     }
 

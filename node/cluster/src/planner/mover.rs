@@ -23,6 +23,9 @@ use crate::{
 
 /// The interval between passes over all reassignments.
 const INTERVAL: Duration = Duration::from_millis(250);
+/// The same while more reassignments are waiting than are driven concurrently, and steps complete. Small replicas would otherwise spend most of their
+/// time between two steps.
+const BACKLOG_INTERVAL: Duration = Duration::from_millis(20);
 /// The number of replicas copied to one node concurrently. They share the catch-up rate limit.
 const ARRIVING_AT_ONCE: usize = 4;
 /// The number of reassignments driven concurrently.
@@ -37,13 +40,25 @@ const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 /// Drives all reassignments while this node leads the metadata group.
 pub(crate) async fn drive_moves(member: Arc<Member>) {
     // One task per reassignment, so that one that hangs does not block the others.
-    let (mut driven, mut in_work, mut turn) = (JoinSet::new(), BTreeSet::new(), 0_usize);
+    let mut driven = JoinSet::<(PartitionId, bool)>::new();
+    let mut in_work = BTreeSet::new();
+    let mut turn = 0_usize;
     let mut ticks = LeaderTicks::new(INTERVAL);
+    let mut last_step = None::<Instant>;
     loop {
-        ticks.tick(&member).await;
+        let leads = member.metadata.raft().status().role == Role::Leader;
+        let is_flowing = last_step.is_some_and(|at| at.elapsed() < INTERVAL);
+        if leads && is_flowing && member.metadata.state().moves().nth(ASKED_AT_ONCE).is_some() {
+            tokio::time::sleep(BACKLOG_INTERVAL).await;
+        } else {
+            ticks.tick(&member).await;
+        }
         while let Some(done) = driven.try_join_next() {
             match done {
-                Ok(partition) => _ = in_work.remove(&partition),
+                Ok((partition, has_advanced)) => {
+                    in_work.remove(&partition);
+                    last_step = has_advanced.then(Instant::now).or(last_step);
+                }
                 // The task panicked, and its partition is unknown: all reassignments may be driven again.
                 Err(_) => in_work.clear(),
             }
@@ -58,10 +73,7 @@ pub(crate) async fn drive_moves(member: Arc<Member>) {
         for row in moves {
             if in_work.len() < ASKED_AT_ONCE && in_work.insert(row.partition) {
                 let member = member.clone();
-                driven.spawn(async move {
-                    drive(&member, row, metadata_index).await;
-                    row.partition
-                });
+                driven.spawn(async move { (row.partition, drive(&member, row, metadata_index).await) });
             }
         }
     }
@@ -83,7 +95,8 @@ fn due<'a>(moves: impl Iterator<Item = &'a MoveRow>) -> Vec<MoveRow> {
     moves
 }
 
-async fn drive(member: &Arc<Member>, row: MoveRow, metadata_index: u64) {
+/// Requests the current step, and returns true if it is complete.
+async fn drive(member: &Arc<Member>, row: MoveRow, metadata_index: u64) -> bool {
     let request = StepRequest { row, metadata_index };
     match ask(member, &request).await {
         Ok(done @ (StepProgress::Done | StepProgress::TooLate)) => {
@@ -93,7 +106,8 @@ async fn drive(member: &Arc<Member>, row: MoveRow, metadata_index: u64) {
             };
             match member.execute(&command, Instant::now() + member.delays.extended(RECORD_TIMEOUT)).await {
                 Ok((reply, _)) => {
-                    tracing::info!(partition = %row.partition, step = ?row.step, ?reply, "completed a reassignment step")
+                    tracing::info!(partition = %row.partition, step = ?row.step, ?reply, "completed a reassignment step");
+                    return true;
                 }
                 Err(error) => {
                     tracing::debug!(partition = %row.partition, %error, "cannot record a reassignment step; retrying")
@@ -105,6 +119,7 @@ async fn drive(member: &Arc<Member>, row: MoveRow, metadata_index: u64) {
             tracing::debug!(partition = %row.partition, step = ?row.step, %error, "a reassignment step failed; retrying")
         }
     }
+    false
 }
 
 /// Sends the request to the leader of the partition, on this node or another one.

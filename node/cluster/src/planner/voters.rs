@@ -29,8 +29,10 @@ const VOTERS_MIN: usize = 3;
 pub(crate) async fn keep_metadata_voters(member: Arc<Member>) {
     let mut leads_since = Instant::now();
     let mut ticks = LeaderTicks::new(INTERVAL);
+    let mut has_added = false;
     loop {
-        if ticks.tick(&member).await == Leadership::Gained {
+        // A node has no metadata until it is added, and many may have joined at once.
+        if !std::mem::take(&mut has_added) && ticks.tick(&member).await == Leadership::Gained {
             leads_since = Instant::now();
         }
         let (group, vitals) = (member.metadata.raft(), member.vitals());
@@ -48,6 +50,7 @@ pub(crate) async fn keep_metadata_voters(member: Arc<Member>) {
         let Some((step, replacement)) = next_step(&members, &member.metadata.state(), heard) else { continue };
         match group.take_step(step, replacement).await {
             Ok(StepProgress::Done) => {
+                has_added = step == ReplacementStep::Add;
                 tracing::info!(?step, ?replacement, members = ?group.members(), "changed the membership of the metadata group");
             }
             Ok(progress) => {

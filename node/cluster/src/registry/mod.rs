@@ -220,6 +220,16 @@ impl Replicas {
         self.running_of(partition).iter().any(|replica| replica.raft().status().role == Role::Leader)
     }
 
+    /// Returns the number of replicas, running or not.
+    pub(crate) fn count(&self) -> usize {
+        self.read().len()
+    }
+
+    /// Returns their ids.
+    pub(crate) fn ids(&self) -> Vec<ReplicaId> {
+        self.read().keys().copied().collect()
+    }
+
     /// Returns all running replicas, sorted by id.
     pub fn all_running(&self) -> Running {
         let running = |(_, slot): &(PartitionId, Slot)| match slot {

@@ -18,7 +18,7 @@ use super::Replicas;
 const ROUND: Duration = Duration::from_secs(30);
 pub(crate) const CHECKS_PER_ROUND_MAX: usize = 1_000;
 
-/// A round-robin schedule that spreads its items evenly over a period.
+/// A round-robin schedule that spreads the replicas evenly over a period.
 #[derive(Debug)]
 pub(crate) struct RoundRobin {
     period: Duration,
@@ -27,22 +27,34 @@ pub(crate) struct RoundRobin {
     before: Option<Instant>,
     /// The fraction of an item carried over from the last call.
     remainder: f64,
-    next: usize,
+    /// The replicas that are left in this round, the next one last.
+    left: Vec<ReplicaId>,
 }
 
 impl RoundRobin {
     pub(crate) fn new(period: Duration, items_max: usize) -> Self {
-        Self { period, items_max, before: None, remainder: 0.0, next: 0 }
+        Self { period, items_max, before: None, remainder: 0.0, left: Vec::new() }
     }
 
-    /// Returns the positions, out of `count`, that have become due since the last call; each at most once.
-    pub(crate) fn take(&mut self, count: usize, now: Instant) -> impl Iterator<Item = usize> + use<> {
+    /// Returns the replicas that have become due since the last call. Some of them may have been removed.
+    pub(crate) fn take(&mut self, replicas: &Replicas, now: Instant) -> Vec<ReplicaId> {
+        self.take_of(replicas.count(), || replicas.ids(), now)
+    }
+
+    /// `all` is called only when a round begins.
+    fn take_of(&mut self, count: usize, all: impl FnOnce() -> Vec<ReplicaId>, now: Instant) -> Vec<ReplicaId> {
         let elapsed = self.before.replace(now).map_or(Duration::ZERO, |before| now.duration_since(before));
         let due = self.remainder + count.min(self.items_max) as f64 * elapsed.as_secs_f64() / self.period.as_secs_f64();
         self.remainder = due.fract();
-        let (from, due) = (self.next, (due as usize).min(count));
-        self.next = (from + due) % count.max(1);
-        (from..from + due).map(move |at| at % count)
+        let due = (due as usize).min(count);
+        // After many removals, the others would wait for turns that serve no replica.
+        if self.left.len() > 2 * count {
+            self.left.clear();
+        }
+        if self.left.len() < due {
+            self.left.splice(..0, all().into_iter().rev());
+        }
+        self.left.split_off(self.left.len().saturating_sub(due))
     }
 }
 
@@ -85,13 +97,11 @@ impl Due {
         let environment = replicas.environment();
         let troubles = environment.engine.troubles();
         let changed = environment.changes.take(self.watcher);
-        let running = replicas.all_running();
-        let turns = self.turns.take(running.len(), now);
-        let id = |at: usize| running[at].raft().id();
+        let turns = self.turns.take(replicas, now);
         let others = match std::mem::replace(&mut self.troubles, troubles) == troubles {
-            true => turns.map(id).collect(),
+            true => turns,
             // A log has failed or was found damaged. The engine does not report which one.
-            false => (0..running.len()).map(id).collect(),
+            false => replicas.ids(),
         };
         DueReplicas { changed, others }
     }
@@ -105,20 +115,18 @@ mod tests {
     fn each_has_its_turn_once_in_a_period() {
         let mut turns = RoundRobin::new(ROUND, CHECKS_PER_ROUND_MAX);
         let began = Instant::now();
-        assert_eq!(turns.take(1_000, began).count(), 0);
+        let mut take = |count: usize, now| turns.take_of(count, || (0..count as u64).map(ReplicaId).collect(), now);
+        assert_eq!(take(1_000, began), []);
         let mut looks = vec![0; 1_000];
         for tick in 1..=40 {
-            let due: Vec<usize> = turns.take(1_000, began + tick * ROUND / 40).collect();
+            let due = take(1_000, began + tick * ROUND / 40);
             assert!((24..=26).contains(&due.len()), "{}", due.len());
-            due.into_iter().for_each(|at| looks[at] += 1);
+            due.into_iter().for_each(|replica| looks[replica.0 as usize] += 1);
         }
         assert!(looks.iter().filter(|looks| **looks == 1).count() >= 999, "except one lost to rounding");
-        assert_eq!(
-            turns.take(3, began + 10 * ROUND).collect::<BTreeSet<_>>().len(),
-            3,
-            "once, even after a long pause"
-        );
-        assert_eq!(turns.take(0, began + 20 * ROUND).count(), 0);
-        assert_eq!(turns.take(100_000, began + 21 * ROUND).count(), CHECKS_PER_ROUND_MAX);
+        assert_eq!(take(3, began + 10 * ROUND).len(), 3, "one round, even after a long pause");
+        assert_eq!(take(0, began + 20 * ROUND), []);
+        assert_eq!(take(100_000, began + 21 * ROUND).len(), CHECKS_PER_ROUND_MAX);
+        assert_eq!(take(2, began + 22 * ROUND), [ReplicaId(1), ReplicaId(0)], "the others were removed");
     }
 }

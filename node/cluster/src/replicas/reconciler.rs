@@ -13,7 +13,7 @@ use std::{
 use futures::{StreamExt, future::join_all, stream};
 use quorate_cluster_config::{GroupId, PartitionId, ReplicaId};
 use quorate_log_engine::Shortage;
-use quorate_metadata::{MetadataState, MoveRow, MoveStep, RecoveryRow, TopicRow};
+use quorate_metadata::{MetadataState, MoveRow, MoveStep, RecoveryRow};
 use quorate_raft::{Members, PartitionReplica, ReplicaPhase, ReplicaRecord};
 
 use crate::{Member, metadata::sync, registry::Slot};
@@ -95,9 +95,7 @@ async fn with_tombstones(member: &Member, state: &MetadataState) -> Option<(Vec<
 /// Applies the changes since `reconciled`, and returns true if all have succeeded.
 async fn reconcile_once(member: &Arc<Member>, state: &MetadataState, reconciled: &MetadataState) -> bool {
     let Some(mut done) = remove_replicas(member, state).await else { return false };
-    let changed = state.changed_topics(reconciled);
-    let changed = changed.iter().filter_map(|topic| state.topic(*topic)).flat_map(TopicRow::partition_ids);
-    let mut partitions = BTreeSet::from_iter(changed);
+    let mut partitions = state.changed_partitions(reconciled);
     // A replica may have failed before its creation record was saved.
     partitions.extend(member.replicas.statuses().failed().map(|status| status.partition));
     done &= create_replicas(member, state, &partitions).await;
