@@ -116,6 +116,6 @@ fn bytes_of_batches(entries: &[Entry]) -> u64 {
     entries.iter().map(bytes).sum()
 }
 
-fn has_records(entry: &Entry) -> bool {
+pub(crate) fn has_records(entry: &Entry) -> bool {
     matches!(&entry.payload, EntryPayload::Normal(proposal) if proposal.kind.has_records())
 }

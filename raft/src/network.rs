@@ -24,6 +24,7 @@ use crate::{
     types::{TypeConfig, Vote},
 };
 
+mod notice_delay;
 mod pipeline;
 
 pub(crate) use pipeline::IN_FLIGHT_REQUESTS_MAX;

@@ -69,4 +69,9 @@ pub trait PeerTransport: Debug + Send + Sync + 'static {
     fn extended(&self, timeout: Duration) -> Duration {
         timeout
     }
+
+    /// Returns false if it is known that no client reads from the followers on a node.
+    fn has_follower_reads(&self, _node: NodeId) -> bool {
+        true
+    }
 }

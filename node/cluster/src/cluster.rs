@@ -23,7 +23,7 @@ use crate::{
     certificates::Certificates,
     health::{
         clocks::SharedClock, conditions::TaskConditions, failure_detector::FailureDetector, liveness::Liveness,
-        peer_details::PeerDetails, peer_status::PeerStatusTable,
+        partners::SharedGroups, peer_details::PeerDetails, peer_status::PeerStatusTable,
     },
     identity::Identity,
     peers::{
@@ -214,6 +214,7 @@ impl Cluster {
             peer_details: PeerDetails::new(),
             clock,
             detector: FailureDetector::new(delays),
+            shared_groups: SharedGroups::default(),
             liveness: Liveness::default(),
             healing: self.healing.clone(),
             task_conditions: TaskConditions::default(),

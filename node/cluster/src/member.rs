@@ -25,7 +25,7 @@ use crate::{
     health::{
         checked_keys::CheckedKeys, clocks::SharedClock, cluster_view::ClusterView, conditions::TaskConditions,
         counts::Counts, failure_detector::FailureDetector, liveness::Liveness, node_status::NodeStatus,
-        peer_details::PeerDetails, peer_status::PeerStatusTable,
+        partners::SharedGroups, peer_details::PeerDetails, peer_status::PeerStatusTable,
     },
     identity::Identity,
     peers::{Delays, Dialer, Directory, Keyring, NodeTransport, RpcPool},
@@ -81,6 +81,7 @@ pub struct Member {
     pub clock: Arc<SharedClock>,
     /// The failure detector for the other nodes.
     pub detector: FailureDetector,
+    pub(crate) shared_groups: SharedGroups,
     /// The thread for pings.
     pub(crate) liveness: Liveness,
     /// The fitness of all nodes.
@@ -125,6 +126,11 @@ impl Member {
     /// Returns the other node that leads a partition, according to the reports of the other nodes.
     pub fn reported_leader(&self, partition: PartitionId) -> Option<NodeId> {
         self.peer_statuses.leader(&self.metadata.state(), partition).node
+    }
+
+    /// Records that a client reads from a follower on this node, or may be sent to one on another node.
+    pub fn record_follower_read(&self) {
+        self.transport.follower_reads.record_read();
     }
 
     /// Returns the key of this node and the known keys of the other nodes.
@@ -184,7 +190,12 @@ impl Member {
     pub(crate) fn stop_if_removed(&self) {
         let (us, state) = (self.identity.node, self.metadata.state());
         let leaves = state.is_shunned(us) || state.node(us).is_some_and(|row| row.leaving.is_some());
-        self.directory.stop_if_removed(us, |node| self.peer_statuses.last_heard(node), leaves);
+        let last_heard = |node| {
+            // It is polled rarely, and watched as soon as a poll fails.
+            let is_trusted = !self.detector.watches(node) && self.peer_statuses.is_up(node);
+            is_trusted.then(Instant::now).or_else(|| self.peer_statuses.last_heard(node))
+        };
+        self.directory.stop_if_removed(us, last_heard, leaves);
     }
 
     /// Returns true if this node's users and permissions can be used for authorization. After a restart they date from

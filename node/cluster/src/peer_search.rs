@@ -23,8 +23,6 @@ use crate::{
 
 /// The pause between two searches.
 const PAUSE: Duration = Duration::from_secs(1);
-/// A node is missing if it has not responded for this long. It is polled twice per second.
-const MISSING_AFTER: Duration = Duration::from_secs(2);
 /// The timeout for asking a node for addresses.
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -35,10 +33,8 @@ pub(crate) async fn search_peers(member: Arc<Member>) {
     loop {
         sleep(PAUSE).await;
         let us = member.identity.node;
-        let responds =
-            |node: &NodeId| member.peer_statuses.last_heard(*node).is_some_and(|at| at.elapsed() < MISSING_AFTER);
         let others = member.directory.nodes().into_iter().filter(|node| *node != us);
-        let (present, missing): (Vec<_>, Vec<_>) = others.partition(responds);
+        let (present, missing): (Vec<_>, Vec<_>) = others.partition(|node| member.peer_statuses.is_up(*node));
         if missing.is_empty() {
             continue;
         }

@@ -21,8 +21,12 @@ use quorate_cluster_config::GroupKind;
 use quorate_log_engine::{BackgroundBudget, BackgroundWork};
 use tokio::time::{Instant, Sleep, sleep};
 
-use super::{IsOld, IsVoter};
+use super::{
+    IsOld, IsVoter,
+    notice_delay::{DELAY_MIN, NoticeDelay},
+};
 use crate::{
+    append_session::has_records,
     background::yield_to_appends,
     catch_up::CatchUp,
     codec,
@@ -40,8 +44,6 @@ pub(crate) const IN_FLIGHT_REQUESTS_MAX: usize = 256;
 pub(super) const CAUGHT_UP_AFTER: u32 = 16;
 /// A session is closed if a response is outstanding and none has arrived for this long.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum time that a commit notification waits to be piggybacked on further entries.
-const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(100);
 /// The notifications of all partitions are sent at multiples of this time, so that they share wake-ups and writes.
 const COMMIT_NOTICE_STEP: Duration = Duration::from_millis(20);
 
@@ -131,6 +133,7 @@ pub(super) struct Pipeline<S> {
     /// Fires when a commit notification may have waited too long, if `armed` is set.
     notice_timer: Pin<Box<Sleep>>,
     armed: bool,
+    notice_delay: NoticeDelay,
 }
 
 /// A notification that all entries sent to the peer are committed. The next request carries the same information, so a
@@ -176,7 +179,8 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
             answers: VecDeque::new(),
             sent: None,
             notice: None,
-            notice_timer: Box::pin(sleep(COMMIT_NOTICE_DELAY)),
+            notice_timer: Box::pin(sleep(DELAY_MIN)),
+            notice_delay: NoticeDelay::default(),
             armed: false,
         })
     }
@@ -189,7 +193,7 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
             if self.in_flight.is_empty()
                 && let Some(held) = self.held.take()
             {
-                if let Err(error) = self.change_lane(&held).await {
+                if let Err(error) = Box::pin(self.change_lane(&held)).await {
                     return Some(Err(error));
                 }
                 continue;
@@ -265,13 +269,14 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
     }
 
     fn keep(&mut self, request: AppendEntriesRequest<TypeConfig>) {
-        let due = tick_before(Instant::now() + COMMIT_NOTICE_DELAY, COMMIT_NOTICE_STEP);
+        let delay = self.notice_delay.get(|| self.way.transport.has_follower_reads(self.way.route.node));
+        let due = tick_before(Instant::now() + delay, COMMIT_NOTICE_STEP);
         self.keep_until(CommitNotice { request, due });
     }
 
     fn keep_until(&mut self, notice: CommitNotice) {
         // Resetting the timer for each record costs more than letting it fire early.
-        if !self.armed {
+        if !self.armed || notice.due < self.notice_timer.deadline() {
             self.notice_timer.as_mut().reset(notice.due);
             self.armed = true;
         }
@@ -314,16 +319,20 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
             _ if self.lane != Lane::Bulk || self.in_memory > 0 => {}
             0 => {}
             1 if self.sent.is_none() => self.way.catch_up.owe(bytes as u64),
-            _ => self.way.throttle(bytes as u64).await,
+            _ => Box::pin(self.way.throttle(bytes as u64)).await,
         }
         let previous = request.prev_log_id;
         let last = request.entries.last().map(|entry| entry.log_id).or(previous);
         self.sent = Some(last);
-        self.in_flight.push_back(InFlight { bytes, previous, last, sent: Instant::now() });
+        let sent = Instant::now();
+        if !request.entries.is_empty() {
+            self.notice_delay.record(request.entries.iter().all(has_records), sent);
+        }
+        self.in_flight.push_back(InFlight { bytes, previous, last, sent });
         self.bytes += bytes;
         let mut sending = self.session.requests.send(parts);
         // Lazy, because nearly all requests are accepted in the first poll.
-        let mut deadline = std::pin::pin!(async { sleep(ANSWER_TIMEOUT).await });
+        let mut deadline = std::pin::pin!(async { Box::pin(sleep(ANSWER_TIMEOUT)).await });
         loop {
             let room = self.answers.len() < self.in_flight.len();
             tokio::select! {
@@ -343,6 +352,11 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
     fn take(&mut self, answer: Bytes) -> Result<AppendResult<TypeConfig>, Rpc> {
         self.answered = Instant::now();
         let request = self.in_flight.pop_front();
+        if self.in_flight.is_empty() {
+            // A node has thousands of idle sessions.
+            self.in_flight = VecDeque::new();
+            self.answers.shrink_to_fit();
+        }
         self.bytes -= request.as_ref().map_or(0, |request| request.bytes);
         let answer = codec::decode_reply(answer).map_err(unreachable)?;
         if request.is_some_and(|request| request.fits(&answer)) {

@@ -46,6 +46,8 @@ impl RackView {
     }
 
     fn of(member: &Member, nearby: Vec<NodeId>) -> Self {
+        // A follower counts as in sync only if it learns soon what is committed.
+        member.record_follower_read();
         Self { us: member.identity.node, view: member.view(), nearby }
     }
 

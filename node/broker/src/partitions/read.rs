@@ -190,7 +190,10 @@ impl PartitionReader {
     /// If the read needs the leader and this replica does not lead, or if the offset has been deleted.
     pub fn check(&self) -> Result<(), ApiError> {
         match (self.replica.check_leader(), self.serve_from) {
-            (Ok(()), _) | (Err(ProposeError::NotLeader { .. }), ServeFrom::AnyReplica) => {}
+            (Ok(()), _) => {}
+            (Err(ProposeError::NotLeader { .. }), ServeFrom::AnyReplica) => {
+                self.member.upgrade().inspect(|member| member.record_follower_read());
+            }
             (Err(error), _) => {
                 // A deletion or a move during the wait stops the replica, which is not a failure of its disk.
                 self.member.upgrade().map(|member| find(&member, self.id)).transpose()?;

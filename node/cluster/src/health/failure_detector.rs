@@ -8,6 +8,9 @@
 //! A node that refuses connections is suspected sooner: when one of its connections breaks, it is pinged immediately.
 //! Each ping lists the nodes that its sender suspects. If a majority of a partition's voters suspects the leader's
 //! node, they elect a new leader: see `leadership/elections.rs`.
+//!
+//! Only *watched* nodes are pinged: the [partners](super::partners), and any node that is in doubt, or that this node or a
+//! watched one suspects. While the watched nodes do not confirm a suspicion, all are watched, to find whose links are broken.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -45,6 +48,9 @@ const TRUSTED_AFTER: u32 = 4;
 /// The number of pings that are accepted from a node while no request of this node reaches it.
 const ONE_WAY_PINGS_MAX: u32 = 10;
 
+/// The time after which a suspicion that the watched nodes have not confirmed makes this node watch all.
+const CONFIRMED_WITHIN: Duration = Duration::from_secs(2);
+
 /// The failure detector's state for one other node.
 #[derive(Clone, Debug)]
 struct Peer {
@@ -64,6 +70,8 @@ struct Peer {
     one_way_pings: (u32, Instant),
     /// True if one of its connections broke, or it refused one, since it was last heard from.
     doubted: bool,
+    /// False if it is not pinged, and is trusted without that.
+    is_watched: bool,
     /// The nodes it suspects, and when it reported them.
     suspects: BTreeSet<NodeId>,
     reported: Instant,
@@ -76,6 +84,8 @@ pub struct FailureDetector {
     suspects: RwLock<Arc<BTreeSet<NodeId>>>,
     /// Changes whenever the set of nodes changes, or the suspects of this node or another one.
     changed: watch::Sender<u64>,
+    /// The time since which the watched nodes have not confirmed all suspicions of this one.
+    unconfirmed_since: Mutex<Option<Instant>>,
     /// Wakes the ping task to ping a node early.
     pub(crate) ping_now: Notify,
     delays: Arc<Delays>,
@@ -93,6 +103,7 @@ impl Peer {
             refused_pings: 0,
             one_way_pings: (0, now),
             doubted: false,
+            is_watched: true,
             suspects,
             reported: now,
         }
@@ -105,7 +116,7 @@ impl Peer {
 
     fn is_silent(&self, now: Instant, timeout: Duration) -> bool {
         let after = if self.refused_pings >= REFUSED_PINGS_MIN { SUSPECT_REFUSING_AFTER } else { timeout };
-        now.duration_since(self.responded) >= after
+        self.is_watched && now.duration_since(self.responded) >= after
     }
 }
 
@@ -232,8 +243,7 @@ impl FailureDetector {
     /// single broken link therefore get a result.
     pub(crate) fn cut_off_from(&self) -> Option<NodeId> {
         let (ours, peers) = (self.suspects(), self.peers());
-        let witnesses: Vec<&Peer> =
-            peers.iter().filter(|(node, _)| !ours.contains(node)).map(|(_, peer)| peer).collect();
+        let witnesses = witnesses(&peers, &ours);
         let agreeing = |node: &NodeId| (*node, witnesses.iter().filter(|peer| peer.suspects.contains(node)).count());
         let running: Vec<_> = ours.iter().map(agreeing).filter(|(_, agreeing)| *agreeing < witnesses.len()).collect();
         running.iter().find(|(_, agreeing)| *agreeing < running.len()).map(|(node, _)| *node)
@@ -249,6 +259,31 @@ impl FailureDetector {
         let (suspects, peers) = (self.suspects(), self.peers());
         let reached = |node: &&NodeId| **node == us || !suspects.contains(*node) && peers.contains_key(*node);
         quorums.iter().all(|voters| voters.values().filter(reached).count() * 2 > voters.len())
+    }
+
+    /// Chooses the nodes to watch. One that was not watched so far gets the whole timeout to respond.
+    pub(crate) fn choose_watched(&self, is_partner: impl Fn(NodeId) -> bool, now: Instant) {
+        let ours = self.suspects();
+        let mut peers = self.peers();
+        let witnesses = witnesses(&peers, &ours);
+        let reported: BTreeSet<NodeId> = witnesses.iter().flat_map(|peer| &peer.suspects).copied().collect();
+        let is_confirmed =
+            ours.is_empty() || !witnesses.is_empty() && witnesses.iter().all(|peer| ours.is_subset(&peer.suspects));
+        let mut since = self.unconfirmed_since.lock();
+        *since = if is_confirmed { None } else { since.or(Some(now)) };
+        let watches_all = since.is_some_and(|since| now >= since + CONFIRMED_WITHIN);
+        for (node, peer) in peers.iter_mut() {
+            if !peer.is_watched {
+                peer.responded = now;
+            }
+            peer.is_watched =
+                watches_all || peer.doubted || is_partner(*node) || ours.contains(node) || reported.contains(node);
+        }
+    }
+
+    /// Returns true unless a node is trusted without pings.
+    pub(crate) fn watches(&self, node: NodeId) -> bool {
+        self.peers().get(&node).is_none_or(|peer| peer.is_watched || peer.doubted)
     }
 
     /// Updates the suspects from the responses since the last update. Returns true if they changed.
@@ -289,7 +324,8 @@ impl FailureDetector {
     pub(crate) fn to_ping(&self, us: NodeId, now: Instant, in_time: bool) -> Vec<(NodeId, bool)> {
         let mut peers = self.peers();
         let ours = |node: NodeId, peer: &Peer| {
-            peer.doubted || in_time && (us < node || now.duration_since(peer.pinged) >= PING_OVERDUE)
+            let is_our_turn = us < node || now.duration_since(peer.pinged) >= PING_OVERDUE;
+            peer.doubted || in_time && peer.is_watched && is_our_turn
         };
         let due = peers.iter_mut().filter(|(node, peer)| peer.waiting < PINGS_MAX && ours(**node, peer));
         due.map(|(node, peer)| {
@@ -315,6 +351,11 @@ impl FailureDetector {
             PingOutcome::None => peer.refused_pings = 0,
         }
     }
+}
+
+/// Returns the nodes whose reports of their suspects are current.
+fn witnesses<'a>(peers: &'a BTreeMap<NodeId, Peer>, suspects: &BTreeSet<NodeId>) -> Vec<&'a Peer> {
+    peers.iter().filter(|(node, peer)| peer.is_watched && !suspects.contains(node)).map(|(_, peer)| peer).collect()
 }
 
 /// The outcome of a ping.

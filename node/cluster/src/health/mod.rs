@@ -10,6 +10,7 @@ pub(crate) mod fitness;
 pub(crate) mod liveness;
 pub(crate) mod node_status;
 pub(crate) mod partition_changes;
+pub(crate) mod partners;
 pub(crate) mod peer_details;
 pub(crate) mod peer_status;
 pub(crate) mod status_log;

@@ -1,8 +1,12 @@
 //! The last status and the last report of each other node.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use quorate_cluster_config::{NodeId, PartitionId, ReplicaId};
 use quorate_metadata::MetadataState;
 use tokio::time::Instant;
@@ -56,6 +60,8 @@ pub struct PeerStatusTable {
     statuses: RwLock<BTreeMap<NodeId, LastStatus>>,
     changes: Arc<PartitionChanges>,
     reports: RwLock<BTreeMap<NodeId, Reported>>,
+    /// The nodes that have announced a change since their last poll.
+    announced: Mutex<BTreeSet<NodeId>>,
     delays: Arc<Delays>,
 }
 
@@ -71,6 +77,25 @@ impl PeerStatusTable {
     /// Returns true if the node has responded to a status request recently.
     pub fn is_up(&self, node: NodeId) -> bool {
         self.read().get(&node).is_some_and(LastStatus::is_up)
+    }
+
+    /// Keeps a node up although it is not polled now.
+    pub(crate) fn skip_poll(&self, node: NodeId) {
+        let down_at = Instant::now() + self.down_after(node);
+        self.statuses.write().entry(node).and_modify(|last| last.down_at = down_at);
+    }
+
+    /// Records that a node has announced a change of its state.
+    pub(crate) fn announce(&self, node: NodeId) {
+        // An unknown node is polled anyway.
+        if self.read().contains_key(&node) {
+            self.announced.lock().insert(node);
+        }
+    }
+
+    /// Returns true once after each announcement.
+    pub(crate) fn take_announcement(&self, node: NodeId) -> bool {
+        self.announced.lock().remove(&node)
     }
 
     /// Reads a node's last status and the time at which it was requested.
@@ -112,7 +137,10 @@ impl PeerStatusTable {
     /// Returns the last reports of the nodes that are up. Nodes of older builds send none.
     pub(crate) fn reports(&self) -> BTreeMap<NodeId, Reported> {
         let mut reports = self.reports.read().clone();
-        reports.retain(|node, reported| self.is_up(*node) && reported.received.elapsed() < self.down_after(*node));
+        reports.retain(|node, reported| {
+            let outdated_at = reported.received + self.down_after(*node);
+            self.read().get(node).is_some_and(|last| last.is_up() && last.at < outdated_at)
+        });
         reports
     }
 
@@ -145,11 +173,12 @@ impl PeerStatusTable {
         }
     }
 
-    /// Saves a node's response to a request for changes. The requests to one node must not overlap.
-    pub(crate) fn take(&self, node: NodeId, requested: Instant, changes: StatusChanges, with_offsets: bool) {
+    /// Saves a node's response to a request for changes. The requests to one node must not overlap. Returns true if a replica
+    /// is new, or has changed in more than offsets and sizes.
+    pub(crate) fn take(&self, node: NodeId, requested: Instant, changes: StatusChanges, with_offsets: bool) -> bool {
         let StatusChanges { version, status: message, removed } = changes;
         if message.node != node {
-            return;
+            return false;
         }
         let at = Instant::now();
         let down_at = at + self.down_after(node);
@@ -167,8 +196,10 @@ impl PeerStatusTable {
         for replica in removed {
             self.changes.note(replicas.remove(replica).as_ref(), None);
         }
+        let mut has_new_states = false;
         for status in message.replicas {
             let before = replicas.get(status.replica);
+            has_new_states |= before.is_none_or(|before| !before.has_same_state(&status));
             if before != Some(&status) {
                 // A reader that takes this note waits for the lock before it sees any status.
                 self.changes.note(before, Some(&status));
@@ -177,6 +208,7 @@ impl PeerStatusTable {
         }
         let status = Arc::new(NodeStatus { node, low_on_disk: message.low_on_disk, levels: message.levels, replicas });
         statuses.insert(node, LastStatus { at, requested, down_at, version, version_with_offsets, status });
+        has_new_states
     }
 }
 

@@ -14,7 +14,7 @@ use std::{
 use futures::future::join_all;
 use quorate_cluster_config::{NodeId, ReplicaId};
 use quorate_protocol::ReplicaRole;
-use quorate_raft::{Ballot, PartitionReplica, RaftReplica, Role, Watcher, last_tick};
+use quorate_raft::{Ballot, Members, PartitionReplica, RaftReplica, Role, Watcher, last_tick};
 use tokio::time::Instant;
 
 use super::ranking::{self, Rank, is_electable};
@@ -24,7 +24,6 @@ use crate::{
         node_status::NodeStatus,
         partition_changes::{Changed, Reader},
     },
-    peers::Delays,
     registry::schedule::{CHECKS_PER_ROUND_MAX, Due, RoundRobin},
 };
 
@@ -157,13 +156,15 @@ impl Elections {
                 let replicas = partitions.into_iter().flat_map(|partition| member.replicas.running_of(partition));
                 due.extend(replicas.map(|replica| replica.raft().id()));
             }
-            _ => due.extend(member.replicas.all_running().iter().map(|replica| replica.raft().id())),
+            _ => due.extend(member.replicas.ids()),
         }
         for id in due {
             match member.replicas.running(id) {
                 Some(replica) => self.check_replica(member, replica.raft()),
                 None => {
-                    self.watched.remove(&id);
+                    if let Some(watch) = self.watched.remove(&id) {
+                        member.shared_groups.replace(&watch.ballot.voters, &Members::new());
+                    }
                     self.unsettled.remove(&id);
                 }
             }
@@ -174,10 +175,10 @@ impl Elections {
     /// reach a majority.
     fn check_replica(&mut self, member: &Member, replica: &RaftReplica) {
         let (us, now) = (member.identity.node, Instant::now());
-        let watch = self.watched.entry(replica.id()).or_insert_with(|| Watch::new(replica, None, &member.delays, now));
+        let watch = self.watched.entry(replica.id()).or_insert_with(|| Watch::new(member, replica, None, now));
         if !replica.is_current(&watch.ballot) {
             let was_waiting = watch.gone.is_some() && watch.ballot.is_elected();
-            *watch = Watch::new(replica, Some(watch), &member.delays, now);
+            *watch = Watch::new(member, replica, Some(watch), now);
             if let Some(candidate) = watch.ballot.node().filter(|_| was_waiting) {
                 self.progress.insert(candidate, now);
             }
@@ -259,11 +260,11 @@ impl Elections {
     /// Spreads the heartbeats of all leaders over [`HEARTBEAT`], and skips most of those that seem unnecessary: nine in ten, and
     /// more on a node with many replicas.
     async fn send_heartbeats(&mut self, member: &Member) {
-        let groups = member.replicas.all_running();
-        let chance = 0.1 / groups.len().div_ceil(CHECKS_PER_ROUND_MAX).max(1) as f64;
-        for replica in self.heartbeats.take(groups.len(), std::time::Instant::now()).map(|at| &groups[at]) {
+        let chance = 0.1 / member.replicas.count().div_ceil(CHECKS_PER_ROUND_MAX).max(1) as f64;
+        for id in self.heartbeats.take(&member.replicas, std::time::Instant::now()) {
+            let Some(replica) = member.replicas.running(id) else { continue };
             if replica.raft().status().role == Role::Leader
-                && (rand::random_bool(chance) || !followers_are_current(member, replica))
+                && (rand::random_bool(chance) || !followers_are_current(member, &replica))
             {
                 replica.raft().heartbeat().await;
             }
@@ -272,14 +273,18 @@ impl Elections {
 }
 
 impl Watch {
-    fn new(replica: &RaftReplica, previous: Option<&Self>, delays: &Delays, now: Instant) -> Self {
+    /// Creates the state that replaces `previous`, and updates the node's partners.
+    fn new(member: &Member, replica: &RaftReplica, previous: Option<&Self>, now: Instant) -> Self {
         let ballot = replica.ballot();
+        member
+            .shared_groups
+            .replace(previous.map_or(&Members::new(), |previous| &previous.ballot.voters), &ballot.voters);
         let failures = previous
             .filter(|previous| !previous.ballot.is_elected())
             .map_or(0, |previous| previous.failures.saturating_add(u32::from(ballot.term() > previous.ballot.term())));
         let writes = replica.vote_write_time().min(WRITE_TIME_MAX) * WRITES_PER_ELECTION;
         let spread = ELECTION_SPREAD * (1 << failures.min(DOUBLINGS_MAX));
-        let election_timeout = delays.extended(ELECTION_MAX) + writes + spread.mul_f64(rand::random());
+        let election_timeout = member.delays.extended(ELECTION_MAX) + writes + spread.mul_f64(rand::random());
         // The vote is split again unless the first candidate's request arrives before the second stands, even if its writes take
         // twice as long. The write time of an elected ballot may be months old.
         let head_start = if ballot.is_elected() { Duration::ZERO } else { 2 * writes };

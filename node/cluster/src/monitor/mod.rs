@@ -9,5 +9,6 @@ pub(crate) mod layout;
 pub(crate) mod offset_rounds;
 pub(crate) mod peer_details;
 pub(crate) mod pings;
+pub(crate) mod poll_schedule;
 pub(crate) mod polling;
 pub(crate) mod view;

@@ -29,9 +29,14 @@ impl OffsetRounds {
         Self { next: now, unpaused_until: now, due: BTreeSet::new(), missed: BTreeSet::new() }
     }
 
+    /// Returns true if rounds must follow each other without a pause.
+    pub(crate) fn is_urgent(&self, now: Instant) -> bool {
+        now < self.unpaused_until
+    }
+
     /// Starts a round among these nodes, unless it has to pause.
     pub(crate) fn tick(&mut self, nodes: &[NodeId], now: Instant) {
-        if now >= self.next || now < self.unpaused_until {
+        if now >= self.next || self.is_urgent(now) {
             self.next = now;
             self.due = nodes.iter().copied().collect();
             self.missed.retain(|node| nodes.contains(node));

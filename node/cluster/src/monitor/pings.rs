@@ -39,7 +39,7 @@ pub(crate) async fn watch_liveness(member: Arc<Member>) {
     }
 }
 
-/// Pings all other nodes, and updates the failure detector from the responses.
+/// Pings the watched nodes, and updates the failure detector from the responses.
 async fn ping_peers(member: Arc<Member>) {
     let mut ticks = every(PING_INTERVAL);
     let mut last_update = Instant::now();
@@ -56,6 +56,9 @@ async fn ping_peers(member: Arc<Member>) {
         if stalled {
             tracing::debug!("this node was stalled; ignoring missed pings");
         }
+        let metadata_leader = member.metadata.raft().status().leader_node;
+        let is_partner = member.shared_groups.partners(member.identity.node, metadata_leader, nodes.len() + 1);
+        member.detector.choose_watched(is_partner, now);
         let changed = member.detector.update(&nodes, now, stalled);
         member.delays.update(&nodes, &member.detector.suspects());
         if member.liveness.hangs(now) {

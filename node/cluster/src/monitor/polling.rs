@@ -7,10 +7,13 @@ use quorate_cluster_config::NodeId;
 use quorate_raft::every;
 use tokio::time::Instant;
 
-use super::offset_rounds::OffsetRounds;
+use super::{
+    offset_rounds::OffsetRounds,
+    poll_schedule::{News, PollSchedule},
+};
 use crate::{
     Member,
-    health::peer_status::Reported,
+    health::{peer_status::Reported, status_log::StatusLog},
     peers::{
         Listeners, PeerCalls, Removed, ReplicaStatus, StatusChanges, StatusMessage, StatusRequest, VersionedStatus,
         vitals::HEALING_SINCE, within,
@@ -22,23 +25,35 @@ const REPORTS_SINCE: u16 = 8;
 const LISTENERS_SINCE: u16 = 9;
 const MACHINE_SINCE: u16 = 12;
 const CHANGES_SINCE: u16 = 18;
-/// The interval at which each other node is polled.
+/// The interval at which each watched node is polled.
 const INTERVAL: Duration = Duration::from_millis(500);
+/// The interval while the states of its replicas are changing, as during elections or the creation of a topic.
+const FOLLOW_UP_INTERVAL: Duration = Duration::from_millis(100);
 /// The timeout for a node's response.
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The result of a poll.
-struct Polled {
+/// A poll of one node.
+#[derive(Clone, Copy)]
+struct Poll {
     node: NodeId,
     with_offsets: bool,
+    has_news: bool,
+    /// True if it follows a poll that has found changed states.
+    is_follow_up: bool,
+}
+
+/// The result of a poll.
+struct Polled {
+    poll: Poll,
     has_timed_out: bool,
     received: Option<Received>,
 }
 
 /// The statuses in a response.
+#[derive(Clone, Copy)]
 enum Received {
-    /// This many have changed.
-    Changes(usize),
+    /// This many have changed, some of them in more than offsets and sizes if `has_new_states`.
+    Changes { count: usize, has_new_states: bool },
     /// All of them, as after a restart. An older build always sends all, or none.
     Whole,
 }
@@ -81,85 +96,152 @@ async fn ask_report(member: &Member, node: NodeId, client: &PeerCalls) {
     }
 }
 
-/// Polls all other nodes for their status and report, twice per second. Stops this node if they report that it was
-/// removed.
+/// Polls the other nodes for their status and report. Stops this node if they report that it was removed.
 pub(crate) async fn poll_peers(member: Arc<Member>) {
-    // Each node has one poll in flight, so one that hangs does not delay the polls of the others.
-    let (mut ticks, mut polls, mut polled) = (every(INTERVAL), FuturesUnordered::new(), BTreeSet::new());
-    // The nodes whose last poll has timed out.
-    let mut late = BTreeSet::new();
-    let mut rounds = OffsetRounds::new(Instant::now());
+    let mut ticks = every(INTERVAL);
+    let mut polls = FuturesUnordered::new();
+    let mut poller = Poller {
+        in_flight: BTreeSet::new(),
+        late: BTreeSet::new(),
+        rounds: OffsetRounds::new(Instant::now()),
+        schedule: PollSchedule::default(),
+    };
     loop {
         tokio::select! {
             biased;
-            Some(ended) = polls.next() => {
-                let Polled { node, with_offsets, has_timed_out, received } = ended;
-                match received {
-                    Some(Received::Whole) => rounds.record_out_of_turn(Instant::now()),
-                    Some(Received::Changes(count)) if with_offsets => rounds.record(node, Some(count), Instant::now()),
-                    None if with_offsets => rounds.record(node, None, Instant::now()),
-                    Some(Received::Changes(_)) | None => {}
-                }
-                polled.remove(&node);
-                if !has_timed_out {
-                    late.remove(&node);
-                } else if !late.insert(node) {
-                    // A firewall may drop this connection alone, which the pings would not notice.
-                    late.remove(&node);
-                    member.rpc.discard(node);
-                }
-            }
+            Some(polled) = polls.next() => polls.extend(poller.finish(&member, polled).map(|next| poll(&member, next))),
             _ = ticks.tick() => {
-                let mut others = member.directory.nodes();
-                others.retain(|node| *node != member.identity.node);
-                rounds.tick(&others, Instant::now());
-                others.retain(|node| polled.insert(*node));
-                polls.extend(others.into_iter().map(|node| poll(&member, node, rounds.take(node))));
+                member.stop_if_removed();
+                polls.extend(poller.due(&member).into_iter().map(|due| poll(&member, due)));
             }
         }
-        member.stop_if_removed();
     }
 }
 
-async fn poll(member: &Member, node: NodeId, with_offsets: bool) -> Polled {
+/// The state of the polls of one node.
+struct Poller {
+    /// Each node has one poll in flight, so one that hangs does not delay the polls of the others.
+    in_flight: BTreeSet<NodeId>,
+    /// The nodes whose last poll has timed out.
+    late: BTreeSet<NodeId>,
+    rounds: OffsetRounds,
+    schedule: PollSchedule,
+}
+
+impl Poller {
+    /// Returns the polls to start at this tick.
+    fn due(&mut self, member: &Member) -> Vec<Poll> {
+        let now = Instant::now();
+        let mut others = member.directory.nodes();
+        others.retain(|node| *node != member.identity.node);
+        let is_watched = |node: NodeId| member.detector.watches(node) || !member.peer_statuses.is_up(node);
+        let news = News {
+            state_version: member.replicas.with_status_log(StatusLog::state_version),
+            fitness: member.healing.fitness(),
+            conditions: member.own_conditions(),
+        };
+        let is_full_round =
+            self.schedule.tick(news) || self.rounds.is_urgent(now) || others.iter().copied().all(is_watched);
+        if is_full_round {
+            self.rounds.tick(&others, now);
+        }
+        others.retain(|node| !self.in_flight.contains(node));
+        let mut polls = Vec::new();
+        for node in others {
+            let poll = self.next_poll(node, false);
+            let has_announced_news = member.peer_statuses.take_announcement(node);
+            if is_full_round || poll.with_offsets || poll.has_news || has_announced_news || is_watched(node) {
+                self.in_flight.insert(node);
+                polls.push(poll);
+            } else {
+                member.peer_statuses.skip_poll(node);
+            }
+        }
+        polls
+    }
+
+    fn next_poll(&mut self, node: NodeId, is_follow_up: bool) -> Poll {
+        Poll { node, with_offsets: self.rounds.take(node), has_news: self.schedule.take_news_for(node), is_follow_up }
+    }
+
+    /// Records the result of a poll, and returns the one that follows it without waiting for a tick.
+    fn finish(&mut self, member: &Member, polled: Polled) -> Option<Poll> {
+        let Polled { poll: Poll { node, with_offsets, .. }, has_timed_out, received } = polled;
+        if received.is_none() {
+            if !member.detector.watches(node) {
+                member.detector.doubt(node);
+            }
+            member.stop_if_removed();
+        }
+        match received {
+            Some(Received::Whole) => self.rounds.record_out_of_turn(Instant::now()),
+            Some(Received::Changes { count, .. }) if with_offsets => {
+                self.rounds.record(node, Some(count), Instant::now())
+            }
+            None if with_offsets => self.rounds.record(node, None, Instant::now()),
+            Some(Received::Changes { .. }) | None => {}
+        }
+        if !has_timed_out {
+            self.late.remove(&node);
+        } else if !self.late.insert(node) {
+            // A firewall may drop this connection alone, which the pings would not notice.
+            self.late.remove(&node);
+            member.rpc.discard(node);
+        }
+        if matches!(received, Some(Received::Changes { has_new_states: true, .. })) && member.detector.watches(node) {
+            return Some(self.next_poll(node, true));
+        }
+        self.in_flight.remove(&node);
+        None
+    }
+}
+
+async fn poll(member: &Member, poll: Poll) -> Polled {
+    if poll.is_follow_up {
+        tokio::time::sleep(FOLLOW_UP_INTERVAL).await;
+    }
     let timeout = member.delays.extended(CALL_TIMEOUT);
     let mut received = None;
     let ask = async {
-        let Ok(client) = member.rpc.get(node).await else { return };
-        let take_status = async { received = ask_status(member, node, &client, with_offsets).await };
+        let Ok(client) = member.rpc.get(poll.node).await else { return };
+        let take_status = async { received = ask_status(member, poll, &client).await };
         // Together, so that both share one write and one wake-up.
-        join(ask_report(member, node, &client), take_status).await;
+        join(ask_report(member, poll.node, &client), take_status).await;
     };
     let has_timed_out = tokio::time::timeout(timeout, ask).await.is_err();
     if has_timed_out {
-        member.healing.record_round_trip(node, timeout);
+        member.healing.record_round_trip(poll.node, timeout);
     }
-    Polled { node, with_offsets, has_timed_out, received }
+    Polled { poll, has_timed_out, received }
 }
 
-async fn ask_status(member: &Member, node: NodeId, client: &PeerCalls, with_offsets: bool) -> Option<Received> {
+async fn ask_status(member: &Member, poll: Poll, client: &PeerCalls) -> Option<Received> {
+    let Poll { node, with_offsets, has_news, .. } = poll;
     let requested = Instant::now();
     let context = within(member.delays.extended(CALL_TIMEOUT));
     let known = member.peer_statuses.version(node, with_offsets);
     if client.version < CHANGES_SINCE {
+        member.transport.follower_reads.record_report(node, true);
         let response = client.status(context, known).await.inspect_err(|error| client.discard_after(error));
         member.peer_statuses.take_whole(node, requested, response.ok()?.ok()?);
         return Some(Received::Whole);
     }
-    let request = StatusRequest { from: member.identity.node, known, with_offsets };
+    let has_follower_reads = member.transport.follower_reads.are_recent_here();
+    let request = StatusRequest { from: member.identity.node, known, with_offsets, has_news, has_follower_reads };
     let response = client.status_changes(context, request).await.inspect_err(|error| client.discard_after(error));
     let changes = response.ok()?.ok()?;
-    let received = match changes.removed {
-        Removed::Listed(_) => Received::Changes(changes.status.replicas.len()),
-        Removed::AllOthers => Received::Whole,
-    };
-    member.peer_statuses.take(node, requested, changes, with_offsets);
-    Some(received)
+    let count = matches!(changes.removed, Removed::Listed(_)).then_some(changes.status.replicas.len());
+    let has_new_states = member.peer_statuses.take(node, requested, changes, with_offsets);
+    Some(count.map_or(Received::Whole, |count| Received::Changes { count, has_new_states }))
 }
 
 impl Member {
     /// Returns the statuses that have changed since the caller's version.
     pub(crate) fn status_changes(&self, request: StatusRequest) -> StatusChanges {
+        self.transport.follower_reads.record_report(request.from, request.has_follower_reads);
+        if request.has_news {
+            self.peer_statuses.announce(request.from);
+        }
         let state = self.metadata.state();
         let wants_offsets = |partition| {
             request.with_offsets || state.assignments(partition).any(|replica| replica.node == request.from)

@@ -12,6 +12,7 @@ pub(crate) mod counting_stream;
 pub(crate) mod delays;
 mod directory;
 mod duplicates;
+mod follower_reads;
 pub(crate) mod frame;
 pub(crate) mod handshake;
 pub(crate) mod keyring;

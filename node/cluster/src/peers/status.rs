@@ -1,4 +1,4 @@
-//! The messages in which a node reports the statuses of its replicas. Every other node polls it twice per second.
+//! The messages in which a node reports the statuses of its replicas.
 
 use quorate_cluster_config::{NodeId, PartitionId, ReplicaId};
 use quorate_metadata::Levels;
@@ -103,6 +103,10 @@ pub(crate) struct StatusRequest {
     pub known: Option<u64>,
     /// If false, a change of only offsets or sizes is omitted, unless the caller has a replica of the partition.
     pub with_offsets: bool,
+    /// True if the caller's own state has changed since its last request, so that it should be polled soon.
+    pub has_news: bool,
+    /// True if clients have recently read from the caller's followers.
+    pub has_follower_reads: bool,
 }
 
 /// The response to a [`StatusRequest`].

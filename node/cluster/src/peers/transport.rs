@@ -11,6 +11,7 @@ use super::{
     backoff::Backoff,
     delays::Delays,
     directory::Directory,
+    follower_reads::FollowerReads,
     handshake::{ConnectError, Greeting, Purpose},
     lane::Lane,
     link::{Dialer, connect, connect_by_key},
@@ -79,6 +80,7 @@ pub struct NodeTransport {
     /// The connections for pings, which must not wait behind votes, statuses and snapshots.
     pub(crate) pings: RpcPool,
     pub(crate) delays: Arc<Delays>,
+    pub(crate) follower_reads: FollowerReads,
     lanes: parking_lot::Mutex<Slots>,
     append_lanes: usize,
 }
@@ -97,6 +99,7 @@ impl NodeTransport {
             rpc,
             pings,
             delays: Arc::default(),
+            follower_reads: FollowerReads::default(),
             lanes: parking_lot::Mutex::default(),
             append_lanes,
         }
@@ -204,6 +207,10 @@ impl PeerTransport for NodeTransport {
 
     fn extended(&self, timeout: Duration) -> Duration {
         self.delays.extended(timeout)
+    }
+
+    fn has_follower_reads(&self, node: NodeId) -> bool {
+        self.follower_reads.are_likely_on(node)
     }
 }
 

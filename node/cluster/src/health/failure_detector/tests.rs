@@ -202,3 +202,26 @@ fn most_pings_of_an_unreachable_node_are_ignored_until_it_responds() {
     detector.record_outcome(NodeId(2), PingOutcome::Suspects(vec![]), now);
     assert_eq!(accepted(false), 10);
 }
+
+#[test]
+fn a_node_that_is_no_partner_is_pinged_only_while_there_is_a_reason() {
+    let (detector, mut now) = detector();
+    let mut pinged_after = |suspects_of_2: &[u64], is_responding| {
+        now += SUSPECT_AFTER * 3 / 5;
+        detector.record_outcome(NodeId(2), PingOutcome::Suspects(Vec::from_iter(nodes(suspects_of_2))), now);
+        detector.choose_watched(|node| node == NodeId(2), now);
+        detector.update(&nodes(&[2, 3]), now, false);
+        let is_pinged = detector.to_ping(NodeId(1), now, true).iter().any(|(node, _)| *node == NodeId(3));
+        if is_pinged {
+            let outcome = if is_responding { PingOutcome::Suspects(vec![]) } else { PingOutcome::None };
+            detector.record_outcome(NodeId(3), outcome, now);
+        }
+        (is_pinged, detector.suspects().contains(&NodeId(3)))
+    };
+    assert_eq!([(); 3].map(|()| pinged_after(&[], false)), [(false, false); 3], "its silence means nothing");
+    detector.doubt(NodeId(3));
+    assert_eq!([(); 2].map(|()| pinged_after(&[], true)), [(true, false), (false, false)]);
+    assert_eq!([(); 3].map(|()| pinged_after(&[3], false)), [(true, false), (true, false), (true, true)]);
+    let recovery: Vec<_> = (0..=TRUSTED_AFTER + 2).map(|_| pinged_after(&[], true)).collect();
+    assert_eq!((recovery.first(), recovery.last()), (Some(&(true, true)), Some(&(false, false))));
+}
