@@ -142,9 +142,10 @@ impl RaftReplica {
     /// Returns the end of this replica's log.
     #[must_use]
     pub fn log_tail(&self) -> LogTail {
-        let metrics = self.raft().data_metrics();
-        let last = metrics.borrow_watched().last_log;
-        last.map_or_else(LogTail::default, |id| LogTail { term: id.leader_id.term, end: id.index + 1 })
+        // Not from the metrics, which openraft may update only after it has acknowledged an entry.
+        self.store()
+            .last_log_id()
+            .map_or_else(LogTail::default, |id| LogTail { term: id.leader_id.term, end: id.index + 1 })
     }
 
     /// Starts an election, if this replica's vote is still the one in the ballot. Returns once the votes are requested.

@@ -1,14 +1,18 @@
 //! The requests about the archive that nodes send each other, or serve themselves.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, join_all};
+use futures::future::{BoxFuture, join, join_all};
 use quorate_archive::Track;
 use quorate_cluster_config::{GroupId, NodeId, PartitionId, PartitionIndex, TopicId, TopicName};
 use quorate_node_cluster::{Member, peers::PeerFailure};
 use quorate_protocol::{ArchiveRequest, ArchiveStatus, RestoredOffsets, decode, encode};
-use quorate_raft::Cut;
+use quorate_raft::{Cut, PartitionReplica};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -100,19 +104,46 @@ async fn ask_peer(
 
 /// Cuts the partitions that this node leads. Markers may be held meanwhile, so it waits for none that is not archived.
 async fn cuts_here(member: &Member, deadline: Instant) -> Vec<(PartitionId, Cut)> {
-    let (state, mut cuts) = (member.metadata.state(), Vec::new());
+    let state = member.metadata.state();
     let is_upgraded = state.tracks_backup().is_ok();
+    let mut cuts = Vec::new();
+    let mut archived = Vec::new();
     for replica in member.replicas.all_running().iter().filter(|replica| replica.check_leader().is_ok()) {
         let GroupId::Partition(partition) = replica.raft().group_id() else { continue };
-        let (replica, is_empty) = (replica.clone(), is_upgraded && !state.topic_options(partition.topic).is_archived());
-        cuts.push(async move {
-            match is_empty {
-                true => Some((partition, Cut { chain_changed_at: replica.chain().0.changed_at.end, ..Cut::default() })),
-                false => Some((partition, timeout_at(deadline, replica.cut()).await.ok()?.ok()?)),
-            }
-        });
+        if is_upgraded && !state.topic_options(partition.topic).is_archived() {
+            cuts.push((partition, Cut { chain_changed_at: replica.chain().0.changed_at.end, ..Cut::default() }));
+        } else {
+            archived.push((partition, replica.clone()));
+        }
     }
-    join_all(cuts).await.into_iter().flatten().collect()
+    let (idle, busy): (Vec<_>, Vec<_>) =
+        archived.into_iter().partition(|(_, replica)| replica.applied_tail().is_some());
+    let cut_idle = async {
+        let confirmed = timeout_at(deadline, member.confirm_idle_leaders(&idle)).await.unwrap_or_default();
+        cut_all(&idle, &confirmed, deadline).await
+    };
+    let (of_idle, of_busy) = join(cut_idle, cut_all(&busy, &BTreeSet::new(), deadline)).await;
+    cuts.extend(of_idle.into_iter().chain(of_busy));
+    cuts
+}
+
+/// Cuts these leaders. Those that are not confirmed yet ask a majority first.
+async fn cut_all(
+    leaders: &[(PartitionId, Arc<PartitionReplica>)],
+    confirmed: &BTreeSet<PartitionId>,
+    deadline: Instant,
+) -> Vec<(PartitionId, Cut)> {
+    let mut cuts = Vec::new();
+    let mut unconfirmed = Vec::new();
+    for (partition, replica) in leaders {
+        if confirmed.contains(partition) {
+            cuts.extend(replica.cut_applied().ok().map(|cut| (*partition, cut)));
+        } else {
+            unconfirmed.push(async move { Some((*partition, timeout_at(deadline, replica.cut()).await.ok()?.ok()?)) });
+        }
+    }
+    cuts.extend(join_all(unconfirmed).await.into_iter().flatten());
+    cuts
 }
 
 impl ArchiveService {

@@ -36,7 +36,7 @@ pub(super) struct Rank {
 }
 
 /// What another node has responded.
-enum Tails {
+pub(super) enum Tails {
     /// The partitions that it was asked for and can lead.
     Known(HashMap<PartitionId, LogTail>),
     /// It runs, but has not responded in time.
@@ -76,7 +76,7 @@ pub(super) async fn rank(member: &Member, replicas: &[(ReplicaId, &Ballot)]) -> 
         }
     }
     asked.retain(|node, _| !is_less_fit(*node));
-    let ask = |(node, partitions)| async move { (node, tails_of(member, node, partitions).await) };
+    let ask = |(node, partitions)| async move { (node, tails_of(member, node, partitions, 0).await) };
     let responses: BTreeMap<NodeId, Tails> = join_all(asked.into_iter().map(ask)).await.into_iter().collect();
     let rank_of = |(id, ballot): &(ReplicaId, &Ballot)| {
         let partition = member.replicas.partition_of(*id)?;
@@ -87,10 +87,13 @@ pub(super) async fn rank(member: &Member, replicas: &[(ReplicaId, &Ballot)]) -> 
     replicas.iter().filter_map(rank_of).collect()
 }
 
-async fn tails_of(member: &Member, node: NodeId, partitions: Vec<PartitionId>) -> Tails {
+/// Asks a node for its log tails. One with an older version of the peer protocol counts as having none.
+pub(super) async fn tails_of(member: &Member, node: NodeId, partitions: Vec<PartitionId>, version_min: u16) -> Tails {
     let limit = member.delays.with_round_trips_to(node, TAILS_TIMEOUT, TAILS_ROUND_TRIPS);
     let ask = async {
-        let Ok(client) = member.rpc.get(node).await else { return Tails::Known(HashMap::new()) };
+        let Some(client) = member.rpc.get(node).await.ok().filter(|client| client.version >= version_min) else {
+            return Tails::Known(HashMap::new());
+        };
         match client.log_tails(within(limit), partitions.clone()).await {
             Ok(tails) => {
                 let tails = partitions.iter().zip(tails);

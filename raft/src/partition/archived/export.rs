@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use crate::{
     background::yield_to_appends,
     cold_reads::FetchError,
+    election::LogTail,
     partition::{AppendError, PartitionReplica, compaction::share},
     replica::ProposeError,
 };
@@ -38,6 +39,22 @@ impl PartitionReplica {
     /// When this replica does not lead, or no majority responds.
     pub async fn cut(&self) -> Result<Cut, ProposeError> {
         self.raft.linearize().await?;
+        self.cut_applied()
+    }
+
+    /// Returns the end of the log, if this replica leads and has applied all entries, including one of its own term.
+    #[must_use]
+    pub fn applied_tail(&self) -> Option<LogTail> {
+        let tail = self.raft.log_tail();
+        let applied_end = self.machine.inspect(|committed| committed.end_index);
+        (tail.end == applied_end && tail.term == self.term() && self.check_leader().is_ok()).then_some(tail)
+    }
+
+    /// Returns a cut of what this replica has applied, which may not be all that was acknowledged.
+    ///
+    /// # Errors
+    /// When the log was purged meanwhile.
+    pub fn cut_applied(&self) -> Result<Cut, ProposeError> {
         // Locked first, so that a purge for a later state finds the hold.
         let mut hold = self.upload_hold.lock();
         let (log, committed) = (self.raft.store().log(), self.machine.now());
