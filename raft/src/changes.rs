@@ -24,9 +24,11 @@ pub enum Watcher {
     Upkeep,
     /// Elects their leaders. It ignores changes to records.
     Elections,
+    /// Indexes their keys.
+    KeyIndexes,
 }
 
-const WATCHERS: [Watcher; 3] = [Watcher::Status, Watcher::Upkeep, Watcher::Elections];
+const WATCHERS: [Watcher; 4] = [Watcher::Status, Watcher::Upkeep, Watcher::Elections, Watcher::KeyIndexes];
 
 impl Watcher {
     fn bit(self) -> u8 {
@@ -116,7 +118,8 @@ mod tests {
     use super::*;
 
     fn taken(changes: &Changes) -> [Vec<u64>; 3] {
-        WATCHERS.map(|watcher| changes.take(watcher).into_iter().map(|replica| replica.0).collect())
+        [Watcher::Status, Watcher::Upkeep, Watcher::Elections]
+            .map(|watcher| changes.take(watcher).into_iter().map(|replica| replica.0).collect())
     }
 
     #[test]

@@ -2,14 +2,15 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    future::pending,
     sync::Arc,
     time::Duration,
 };
 
 use futures::future::join4;
 use quorate_cluster_config::{GroupId, NodeId, PartitionId, ReplicaId, TopicOptions};
-use quorate_raft::PartitionReplica;
-use tokio::time::{Instant, sleep};
+use quorate_raft::{PartitionReplica, Watcher};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{Member, log_limit::Kind};
 
@@ -17,6 +18,8 @@ use crate::{Member, log_limit::Kind};
 const INDEX_INTERVAL: Duration = Duration::from_millis(50);
 /// The interval between searches for indexed replicas, between merges, and between attempts after a failure.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval between these searches while new replicas appear.
+const NEW_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The interval between searches for unused files, unless an index was just closed.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(600);
 
@@ -83,37 +86,66 @@ async fn index_records(member: &Arc<Member>, failures: &Failures) {
             next_sweep = Instant::now() + SWEEP_INTERVAL;
         }
         before = now;
-        let (mut failed, mut local, mut archived) = (failures.lock().clone(), Vec::new(), Vec::new());
+        let (mut failed, mut local, mut archived) = (failures.lock().clone(), BTreeMap::new(), Vec::new());
         for of in &indexed {
             let is_running = member.replicas.running(of.replica.raft().id()).is_some();
             match is_running
                 && of.replica.key_index_status(of.partitions).await.is_ok_and(|status| status.needs_archive)
             {
                 true => archived.push(of.partition),
-                false => local.push(of),
+                false => _ = local.insert(of.replica.raft().id(), of),
             }
         }
         *member.indexing.lock() = archived;
-        while Instant::now() < next_check {
-            let mut is_behind = false;
-            for Indexed { replica, partition, partitions } in &local {
-                if failed.contains_key(partition) || member.replicas.running(replica.raft().id()).is_none() {
-                    continue;
-                }
-                match replica.index_keys(*partitions).await {
-                    Ok(has_more) => is_behind |= has_more,
-                    Err(error) => {
-                        FAILED.count(format_args!("partition {partition}: {error}"));
-                        failed.insert(*partition, format!("cannot be updated: {error}"));
-                    }
-                }
+        index_until(member, &local, &mut failed, next_check).await;
+        report(member, &indexed, failed).await;
+    }
+}
+
+/// Indexes all of these replicas once, and then those that change. Returns at `end`, or soon if another replica needs an index.
+async fn index_until(
+    member: &Member,
+    local: &BTreeMap<ReplicaId, &Indexed>,
+    failed: &mut BTreeMap<PartitionId, String>,
+    mut end: Instant,
+) {
+    let soon = Instant::now() + NEW_CHECK_INTERVAL;
+    let mut due: BTreeSet<ReplicaId> = local.keys().copied().collect();
+    loop {
+        let mut behind = BTreeSet::new();
+        for (id, Indexed { replica, partition, partitions }) in due.iter().filter_map(|id| local.get_key_value(id)) {
+            if failed.contains_key(partition) || member.replicas.running(*id).is_none() {
+                continue;
             }
-            match is_behind {
-                true => tokio::task::yield_now().await,
-                false => sleep(if indexed.is_empty() { CHECK_INTERVAL } else { INDEX_INTERVAL }).await,
+            match replica.index_keys(*partitions).await {
+                Ok(has_more) => behind.extend(has_more.then_some(*id)),
+                Err(error) => {
+                    FAILED.count(format_args!("partition {partition}: {error}"));
+                    failed.insert(*partition, format!("cannot be updated: {error}"));
+                }
             }
         }
-        report(member, &indexed, failed).await;
+        if !behind.is_empty() {
+            tokio::task::yield_now().await;
+        } else if member.metadata.state().topics_with(TopicOptions::has_key_index).next().is_some() {
+            sleep(INDEX_INTERVAL).await;
+        } else {
+            let mut applied = member.metadata.applied_end();
+            applied.mark_unchanged();
+            drop(timeout_at(end, async { applied.changed().await.is_ok() || pending().await }).await);
+        }
+        due = member.replicas.environment().changes.take(Watcher::KeyIndexes);
+        let is_new = |id: &ReplicaId| {
+            let partition = member.replicas.partition_of(*id).filter(|_| !local.contains_key(id));
+            partition.is_some_and(|of| member.indexed_partitions(of).is_some() && !member.indexing.lock().contains(&of))
+        };
+        if due.iter().any(is_new) {
+            end = end.min(soon);
+        }
+        if Instant::now() >= end {
+            return;
+        }
+        due.append(&mut behind);
     }
 }
 
