@@ -1,12 +1,15 @@
 # The benchmarks, which docs/benchmarks.md describes. Included by the Makefile.
 
-.PHONY: bench bench-builds bench-sweep bench-overload bench-kafka bench-compaction bench-transactions bench-keys bench-jobs bench-archive bench-http bench-engine
+.PHONY: bench bench-builds bench-limits bench-sweep bench-overload bench-kafka bench-compaction bench-transactions bench-keys bench-jobs bench-archive bench-http bench-engine
 
 bench: optimized
 	@scripts/bench.sh "$(OPTIMIZED)"
 
 bench-builds: optimized
 	@scripts/bench-builds.py $(if $(BASELINE),"$(BASELINE)") "$(OPTIMIZED)"
+
+bench-limits: optimized
+	@scripts/bench-limits.py "$(OPTIMIZED)" $(or $(SIZES),64:1000 23:100000)
 
 bench-sweep: optimized
 	@scripts/bench-sweep.py "$(OPTIMIZED)" $(if $(BASELINE),"$(BASELINE)") kafka
