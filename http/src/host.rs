@@ -1,6 +1,6 @@
 //! The interface between the HTTP layer and the node that hosts it.
 
-use std::{collections::BTreeMap, fmt::Debug, net::SocketAddr, pin::Pin, time::Duration};
+use std::{collections::BTreeMap, fmt::Debug, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
 use quorate::{Client, ClusterInfo, Condition, Error, LoginName, MoveInfo, NodeId, TopicInfo};
 
@@ -46,7 +46,7 @@ pub struct Sight {
     /// The nodes, and the counts of unhealthy partitions.
     pub info: ClusterInfo,
     /// All topics.
-    pub topics: Vec<TopicInfo>,
+    pub topics: Arc<Vec<TopicInfo>>,
     /// The conditions that nodes report.
     pub conditions: Vec<Condition>,
     /// The reassignments in progress.
@@ -72,7 +72,7 @@ impl Sight {
     pub async fn of(client: &Client) -> Result<Self, Error> {
         let info = client.cluster_info().await?;
         let (topics, conditions, tasks) = tokio::try_join!(client.topics(), client.conditions(), client.tasks())?;
-        Ok(Self { info, topics, conditions, moves: tasks.moves, machines: BTreeMap::new() })
+        Ok(Self { info, topics: topics.into(), conditions, moves: tasks.moves, machines: BTreeMap::new() })
     }
 }
 

@@ -36,7 +36,7 @@ async fn show(State(shared): State<Shared>, caller: Caller) -> Response {
 async fn content(shared: &Shared, caller: &Caller) -> Result<Markup, Problem> {
     let Snapshot { rights, info, topics, conditions, machines } = see(shared, caller).await?;
     let nodes = nodes::table(&info, &topics, &machines, false);
-    let topics: Vec<TopicInfo> = topics.into_iter().filter(|topic| !topic.name.is_system()).collect();
+    let topics: Vec<&TopicInfo> = topics.iter().filter(|topic| !topic.name.is_system()).collect();
     let (since, rates) = shared.watch.history(|history| {
         let rates = match rights.may_monitor() {
             true => history.rates.of_all(),
@@ -124,14 +124,15 @@ fn charts(rates: &[Option<Rate>]) -> Markup {
     }
 }
 
-fn figures(info: &ClusterInfo, topics: &[TopicInfo]) -> Markup {
+fn figures(info: &ClusterInfo, topics: &[&TopicInfo]) -> Markup {
     let partitions: usize = topics.iter().map(|topic| topic.partitions.len()).sum();
     // The health summary includes internal partitions.
     let partitions_name = match u64::from(info.partition_count).saturating_sub(partitions as u64) {
         0 => "partitions".to_owned(),
         own => format!("partitions, plus {} internal", number(own)),
     };
-    let (records, bytes) = topics.iter().map(super::topics::held).fold((0, 0), |all, of| (all.0 + of.0, all.1 + of.1));
+    let (records, bytes) =
+        topics.iter().copied().map(super::topics::held).fold((0, 0), |all, of| (all.0 + of.0, all.1 + of.1));
     html! {
         dl.figures {
             @for (name, figure) in [

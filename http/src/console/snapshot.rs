@@ -1,6 +1,6 @@
 //! A snapshot of the cluster state that is visible to the user.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use quorate::{ClusterInfo, Condition, NodeId, PartitionInfo, ReplicaRole, TopicInfo};
 use quorate_views::drop_leaders_without_majority;
@@ -13,7 +13,7 @@ use crate::{Machine, Shared, caller::Caller, problem::Problem};
 pub(super) struct Snapshot {
     pub(super) rights: Rights,
     pub(super) info: ClusterInfo,
-    pub(super) topics: Vec<TopicInfo>,
+    pub(super) topics: Arc<Vec<TopicInfo>>,
     /// The conditions that nodes report. Only for users with the monitor permission.
     pub(super) conditions: Vec<Condition>,
     /// The version and free disk space of each node. Only for the same users.
@@ -28,7 +28,9 @@ pub(super) async fn see(shared: &Shared, caller: &Caller) -> Result<Snapshot, Pr
     let rights = Rights::of(caller).await?;
     if rights.may_monitor() {
         let mut sight = shared.host.look().await.map_err(Problem::not_ready)?;
-        drop_leaders_without_majority(&sight.info, &mut sight.topics);
+        if sight.info.leaderless_partition_count > 0 {
+            drop_leaders_without_majority(&sight.info, Arc::make_mut(&mut sight.topics).as_mut_slice());
+        }
         return Ok(Snapshot {
             rights,
             info: sight.info,
@@ -39,7 +41,7 @@ pub(super) async fn see(shared: &Shared, caller: &Caller) -> Result<Snapshot, Pr
     }
     let (info, mut topics) = tokio::try_join!(caller.client.cluster_info(), caller.client.topics())?;
     drop_leaders_without_majority(&info, &mut topics);
-    Ok(Snapshot { rights, info, topics, conditions: Vec::new(), machines: BTreeMap::new() })
+    Ok(Snapshot { rights, info, topics: topics.into(), conditions: Vec::new(), machines: BTreeMap::new() })
 }
 
 /// Returns true if a leader reports the partition's end offset. None does for a moment after a leader change.

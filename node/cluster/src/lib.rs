@@ -86,6 +86,7 @@ pub use health::{cluster_view::ClusterView, node_status::ReplicaStatuses};
 pub use leadership::{on_request::Election, transfer::transfer_all_leadership};
 pub use member::Member;
 pub use metadata::{execute::ExecuteError, leader_ticks::LeaderTicks};
+pub use monitor::view::descriptions::Descriptions;
 pub use peer_server::{ClientServices, PeerServer};
 pub use planner::system_topics::{replication_factor, set_leaving};
 pub use quorate_budget as budget;

@@ -3,6 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use quorate::{Client, LoginName, PASSWORD};
 use quorate_http::{BoxFuture, Host, LoginRefused, Machine, Sight, Visitor};
 use quorate_metadata::Identity;
@@ -10,7 +11,7 @@ use quorate_node_broker::{
     Broker,
     auth::{login_mark, session_key},
 };
-use quorate_node_cluster::Member;
+use quorate_node_cluster::{Descriptions, Member};
 use quorate_protocol::TopicInfo;
 use quorate_protocol::scram::ScramError;
 use tokio::{runtime::Handle, sync::watch};
@@ -24,10 +25,11 @@ pub(super) struct NodeHost {
     /// The node's main runtime.
     pub(super) main: Handle,
     pub(super) stopping: watch::Receiver<bool>,
+    pub(super) descriptions: Mutex<Descriptions>,
 }
 
 impl NodeHost {
-    async fn sight(&self, topics: fn(&Member) -> Vec<TopicInfo>) -> Result<Sight, String> {
+    async fn sight(&self, topics: impl FnOnce(&Member) -> Arc<Vec<TopicInfo>>) -> Result<Sight, String> {
         let member = self.broker.cluster.member().ok_or("the node is not part of a cluster yet")?;
         let tasks = member.tasks(0, |_, _| true).await.map_err(|error| error.message)?;
         let machines = self.broker.cluster.machines(member).into_iter().map(|(node, machine)| {
@@ -98,14 +100,11 @@ impl Host for NodeHost {
     }
 
     fn look(&self) -> BoxFuture<'_, Result<Sight, String>> {
-        Box::pin(self.sight(|member| {
-            let state = member.metadata.state();
-            member.look_at_topics(&state, state.topics().map(|topic| topic.id)).1
-        }))
+        Box::pin(self.sight(|member| self.descriptions.lock().current(member)))
     }
 
     fn look_at_changes(&self) -> BoxFuture<'_, Result<Sight, String>> {
-        Box::pin(self.sight(Member::look_at_changes))
+        Box::pin(self.sight(|member| member.look_at_changes().into()))
     }
 
     fn stopping(&self) -> BoxFuture<'_, ()> {

@@ -107,7 +107,12 @@ impl Web {
     /// Creates the server state. Must be called on the node's main runtime.
     pub(crate) fn prepare(broker: &Arc<Broker>) -> WebGuard {
         let (main, (stopping, is_stopping)) = (Handle::current(), watch::channel(false));
-        let host = NodeHost { broker: broker.clone(), main: main.clone(), stopping: is_stopping };
+        let host = NodeHost {
+            broker: broker.clone(),
+            main: main.clone(),
+            stopping: is_stopping,
+            descriptions: parking_lot::Mutex::default(),
+        };
         let slots = broker.cluster.config().limits.http_connections;
         WebGuard(Arc::new(Self {
             broker: broker.clone(),

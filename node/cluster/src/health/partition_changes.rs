@@ -26,11 +26,13 @@ pub(crate) enum Reader {
     Counts,
     /// The write rates of the console.
     Rates,
+    /// The pages of the console.
+    Descriptions,
     /// Elections, which ignore offsets and sizes.
     Elections,
 }
 
-const READERS: [Reader; 3] = [Reader::Counts, Reader::Rates, Reader::Elections];
+const READERS: [Reader; 4] = [Reader::Counts, Reader::Rates, Reader::Descriptions, Reader::Elections];
 
 /// The changed partitions, for each [`Reader`].
 #[derive(Debug, Default)]

@@ -1,5 +1,6 @@
 //! Describes the cluster, its topics and its tasks to clients.
 
+pub(crate) mod descriptions;
 #[cfg(test)]
 mod tests;
 

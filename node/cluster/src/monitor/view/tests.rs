@@ -113,3 +113,18 @@ fn the_metadata_of_the_largest_cluster_fit_into_a_message_between_nodes() {
     // The rest is for nodes, reassignments and tombstones.
     assert!(size < limits::PEER_FRAME_BYTES_MAX as u64 / 2, "{size}");
 }
+
+#[test]
+fn the_console_describes_again_only_the_partitions_that_have_changed() {
+    let mut now = snapshot(&FULL);
+    let mut descriptions = descriptions::Descriptions::default();
+    assert_eq!(descriptions.update(&now, Changed::All), limits::PARTITIONS_MAX);
+    let node = Arc::make_mut(now.view.nodes.get_mut(&NodeId(1)).unwrap());
+    let written = ReplicaStatus { log_end_offset: 7, ..node.replicas.iter().nth(5).unwrap().clone() };
+    let changed = Changed::Listed([written.partition].into());
+    node.replicas.insert(written);
+    assert_eq!(descriptions.update(&now, changed), 1);
+    assert!(descriptions.topics().iter().zip(FULL.topics()).all(|(known, row)| *known == now.topic(row)));
+    now.view.nodes.remove(&NodeId(1));
+    assert_eq!(descriptions.update(&now, Changed::Listed(BTreeSet::new())), limits::PARTITIONS_MAX, "a node is down");
+}
