@@ -28,6 +28,8 @@ use crate::{
 const INTERVAL: Duration = Duration::from_millis(500);
 /// The time without a sync after which the disk is probed.
 const IDLE_MAX: Duration = Duration::from_secs(5);
+/// The age up to which a response shows that a node can be reached.
+const RESPONDS_WITHIN: Duration = Duration::from_secs(3);
 /// The interval between probes after an error.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -85,7 +87,9 @@ pub(crate) async fn assess_fitness(cluster: Arc<Cluster>, member: Arc<Member>) {
 }
 
 fn is_behind_firewall(member: &Member) -> bool {
-    member.detector.is_behind_firewall(|node| member.peer_statuses.is_up(node), Instant::now())
+    // Not `is_up`, which holds for up to ten seconds after a busy node was cut off.
+    let responds = |node| member.peer_statuses.last_heard(node).is_some_and(|at| at.elapsed() < RESPONDS_WITHIN);
+    member.detector.is_behind_firewall(responds, Instant::now())
 }
 
 fn evidence(member: &Member, sample: &Sample, own: &Vitals, others: &BTreeMap<NodeId, Vitals>) -> Evidence {

@@ -58,7 +58,8 @@ enum Received {
     Whole,
 }
 
-async fn ask_report(member: &Member, node: NodeId, client: &PeerCalls) {
+async fn ask_report(member: &Member, poll: Poll, client: &PeerCalls) {
+    let node = poll.node;
     let requested = Instant::now();
     let context = within(member.delays.extended(CALL_TIMEOUT));
     let mut vitals = None;
@@ -87,7 +88,10 @@ async fn ask_report(member: &Member, node: NodeId, client: &PeerCalls) {
     member.healing.take(node, vitals);
     // Unlike a ping, a report has waited behind the other work of both nodes, as all requests with a timeout do.
     member.delays.record_round_trip(node, requested.elapsed(), Instant::now());
-    member.healing.record_round_trip(node, requested.elapsed());
+    // Follow-ups would give busy moments more weight.
+    if !poll.is_follow_up {
+        member.healing.record_round_trip(node, requested.elapsed());
+    }
     member.peer_details.take(node, listeners, machine);
     if let Some(report) = report {
         member
@@ -206,7 +210,7 @@ async fn poll(member: &Member, poll: Poll) -> Polled {
         let Ok(client) = member.rpc.get(poll.node).await else { return };
         let take_status = async { received = ask_status(member, poll, &client).await };
         // Together, so that both share one write and one wake-up.
-        join(ask_report(member, poll.node, &client), take_status).await;
+        join(ask_report(member, poll, &client), take_status).await;
     };
     let has_timed_out = tokio::time::timeout(timeout, ask).await.is_err();
     if has_timed_out {

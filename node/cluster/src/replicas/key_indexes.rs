@@ -86,7 +86,9 @@ async fn index_records(member: &Arc<Member>, failures: &Failures) {
             next_sweep = Instant::now() + SWEEP_INTERVAL;
         }
         before = now;
-        let (mut failed, mut local, mut archived) = (failures.lock().clone(), BTreeMap::new(), Vec::new());
+        let mut failed = failures.lock().clone();
+        let mut local = BTreeMap::new();
+        let mut archived = Vec::new();
         for of in &indexed {
             let is_running = member.replicas.running(of.replica.raft().id()).is_some();
             match is_running
