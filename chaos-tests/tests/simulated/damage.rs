@@ -96,7 +96,9 @@ async fn a_leader_that_reads_damage_for_a_follower_runs_again_after_the_repair()
     orders.cluster.nodes[follower].start();
     orders.assert_whole().await;
     let log = orders.cluster.nodes[leader].log();
-    assert!(is_real_time() || log.contains("restarting a stopped replica"), "{log}");
+    // Raft does not stop if it has given up the read before its error arrives.
+    let runs_again = ["restarting a stopped replica", "eligible for leadership again"].map(|line| log.contains(line));
+    assert!(is_real_time() || runs_again.contains(&true), "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

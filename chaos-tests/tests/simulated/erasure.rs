@@ -42,7 +42,13 @@ impl People {
         let people = Self { cluster, client, topic, partitions };
         people.append(&[Record::new(SECRET, 0).with_key("anna"), Record::new(KEPT, 0).with_key("bob")]).await;
         people.cluster.wait_until_replicas_agree(&people.client, &people.topic).await;
-        assert!(people.cluster.nodes.iter().all(|node| !files_with(node, SECRET).is_empty()));
+        // A follower reports a committed offset before it has written the entry itself.
+        let is_written = async || match people.cluster.nodes.iter().position(|node| files_with(node, SECRET).is_empty())
+        {
+            Some(index) => Err(format!("node {} lacks it", index + 1)),
+            None => Ok(()),
+        };
+        until("all nodes have written the value", WITHIN, is_written).await;
         people
     }
 

@@ -53,7 +53,7 @@ async fn metadata_leader(client: &Client) -> Option<usize> {
 
 /// Kills the metadata leader as soon as a move is at this step. Returns the victim, and whether the other nodes still saw the step
 /// afterwards: then no new leader had continued the move yet. `begin` is called once the step can be observed.
-async fn kill_at(cluster: &mut Cluster, step: MoveStep, begin: impl FnOnce()) -> Option<(bool, usize)> {
+async fn kill_at(cluster: &mut Cluster, step: MoveStep, begin: impl AsyncFnOnce()) -> Option<(bool, usize)> {
     let client = cluster.client().await;
     let victim = metadata_leader(&client).await?;
     let others: Vec<String> = cluster
@@ -64,7 +64,7 @@ async fn kill_at(cluster: &mut Cluster, step: MoveStep, begin: impl FnOnce()) ->
         .map(|(_, node)| node.client_address())
         .collect();
     let others = connect(&others.join(","), Duration::from_secs(15)).await;
-    begin();
+    begin().await;
     let deadline = Instant::now() + WITHIN;
     while at_step(&others, step).await == 0 {
         assert!(Instant::now() < deadline, "no move came to the step {step:?}");
@@ -102,8 +102,9 @@ async fn the_metadata_leader_is_killed_during(step: MoveStep) {
     for attempt in 1.. {
         assert!(attempt <= ATTEMPTS, "each time the move had gone on before the leader was dead");
         // By this client, so that no node answers it from older metadata: a killed one restarts with those, and has no tasks.
-        client.remove_node(NodeId(4), Some(Departure::Serving)).await.unwrap();
+        let remove = async || _ = client.remove_node(NodeId(4), Some(Departure::Serving)).await.unwrap();
         if step == MoveStep::TakingBack {
+            remove().await;
             until("some moves are under way", WITHIN, async || match client.tasks().await {
                 Ok(tasks) if !tasks.moves.is_empty() => Ok(()),
                 other => Err(format!("{other:?}")),
@@ -111,7 +112,7 @@ async fn the_metadata_leader_is_killed_during(step: MoveStep) {
             .await;
             let canceling = cluster.client().await;
             let mut cancel = tokio::task::JoinSet::new();
-            let begin = || drop(cancel.spawn(async move { canceling.remove_node(NodeId(4), None).await }));
+            let begin = async || drop(cancel.spawn(async move { canceling.remove_node(NodeId(4), None).await }));
             stays = true;
             let killed = kill_at(&mut cluster, step, begin).await;
             cancel.join_next().await;
@@ -120,7 +121,7 @@ async fn the_metadata_leader_is_killed_during(step: MoveStep) {
             }
             continue;
         }
-        let killed = kill_at(&mut cluster, step, || ()).await;
+        let killed = kill_at(&mut cluster, step, remove).await;
         if settle(&mut cluster, killed).await {
             break;
         }

@@ -211,8 +211,12 @@ async fn a_reassignment_to_a_stopped_node_is_listed_survives_a_restart_and_is_ca
 async fn the_verification_tool_reads_every_replica() {
     let (nodes, mut clients) = cluster(1, 3).await;
     let leader = agreed_leader(&mut clients).await;
-    let appended = clients[leader as usize - 1].produce(TOPIC, 0, batch(["copied"], ProducerStamp::NONE)).await;
-    assert_eq!(appended.error_code, ErrorCode::NONE);
+    // A leader rejects appends while it suspects the other nodes, as it may just after their start.
+    let is_appended = async || {
+        let appended = clients[leader as usize - 1].produce(TOPIC, 0, batch(["copied"], ProducerStamp::NONE)).await;
+        appended.error_code == ErrorCode::NONE
+    };
+    until("the record is appended", is_appended).await;
     let request = FetchRequest { replica_id: -2, ..fetch(TOPIC, [(0, 0)], Duration::ZERO) };
     for client in &mut clients {
         let has_record = async || {
