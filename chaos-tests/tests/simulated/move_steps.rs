@@ -102,7 +102,7 @@ async fn the_metadata_leader_is_killed_during(step: MoveStep) {
     for attempt in 1.. {
         assert!(attempt <= ATTEMPTS, "each time the move had gone on before the leader was dead");
         // By this client, so that no node answers it from older metadata: a killed one restarts with those, and has no tasks.
-        let remove = async || _ = client.remove_node(NodeId(4), Some(Departure::Serving)).await.unwrap();
+        let remove = async || client.remove_node(NodeId(4), Some(Departure::Serving)).await.unwrap();
         if step == MoveStep::TakingBack {
             remove().await;
             until("some moves are under way", WITHIN, async || match client.tasks().await {
