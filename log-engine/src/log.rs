@@ -361,7 +361,10 @@ impl Log {
     }
 
     pub(crate) fn remove_trimmed(&self) {
-        self.shared.maintenance.push(MaintenanceJob::Trim { log: self.shared.clone() });
+        // A node opens thousands of logs at once, so jobs that have nothing to do would fill the queue.
+        if self.shared.lock().has_trimmed_segments() {
+            self.shared.maintenance.push(MaintenanceJob::Trim { log: self.shared.clone() });
+        }
     }
 
     /// Rereads all durable entries at full speed. Damage is counted in the report and added to [`Log::holes`]. Blocks.

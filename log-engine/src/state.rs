@@ -247,6 +247,11 @@ impl State {
         self.segments.iter().rfind(could_be).cloned()
     }
 
+    /// Returns true if there are segments before the [`State::trim_base`].
+    pub(crate) fn has_trimmed_segments(&self) -> bool {
+        self.trim_base().is_some_and(|base| base.extent.number > self.segments[0].extent.number)
+    }
+
     /// Removes the segments before this one from the chain and returns their numbers.
     pub(crate) fn take_before(&mut self, number: u64) -> Vec<u64> {
         let first = self.segments.iter().position(|segment| segment.extent.number == number).unwrap_or(0);

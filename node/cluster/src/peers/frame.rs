@@ -18,8 +18,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 pub(crate) const PREFIX: usize = 40;
 /// The position of the prefix checksum.
 const CHECKSUM_AT: usize = 36;
-/// Bodies up to this size are copied into a write buffer and sliced out of the read buffer. Larger bodies get their own
-/// allocation.
+/// Bodies up to this size pass through the write buffer and the read buffer.
 pub(crate) const SMALL: usize = 4 << 10;
 /// The maximum number of slices in one vectored write.
 const SLICES_MAX: usize = 256;
@@ -158,13 +157,13 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Ok(LaneFrame { kind, session, body })
     }
 
+    /// Gives each body its own allocation. The tail cache keeps entries for long and counts only their size, so a slice
+    /// would keep the whole read buffer alive without being counted.
     async fn body(&mut self, size: usize) -> io::Result<Bytes> {
-        if size <= self.buffer.len() {
-            return Ok(self.buffer.split_to(size).freeze());
-        }
         let mut body = BytesMut::with_capacity(size);
         let held = self.buffer.len().min(size);
-        body.extend_from_slice(&self.buffer.split_to(held));
+        body.extend_from_slice(&self.buffer[..held]);
+        self.buffer.advance(held);
         while body.len() < size {
             let left = size - body.len();
             if self.reader.read_buf(&mut (&mut body).limit(left)).await? == 0 {
@@ -208,6 +207,14 @@ mod tests {
                 (LaneFrameKind::Request, 5, &body.concat()[..])
             );
         }
+    }
+
+    #[tokio::test]
+    async fn a_body_keeps_no_more_memory_alive_than_its_size() {
+        let bytes = frame(vec![Bytes::from_static(b"small")]).repeat(2);
+        let mut reader = FrameReader::new(&bytes[..]);
+        let body = reader.next().await.unwrap().body;
+        assert_eq!(body.try_into_mut().map(|owned| owned.capacity()), Ok(5));
     }
 
     #[tokio::test]
