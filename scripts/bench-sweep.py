@@ -6,6 +6,7 @@
 In the environment:
     CASES                  some of 1 to 11, bulk, tls, backlog, curve, retention and distant [all of them]
     PLOT                   an SVG file for the case `curve`; needs gnuplot [none]
+    RUNS=1                 rounds of each case; a figure is the median of that many
     RUN_SECONDS=10         the duration of each phase
     RETENTION_SECONDS=1200 the duration of the full load in the case `retention`
     BENCH_DIR              a directory on the disk to measure [the system's temporary directory]; some 20 GB are needed there for a while
@@ -15,6 +16,7 @@ import json
 import os
 import shutil
 import signal
+import statistics
 import subprocess
 import sys
 import time
@@ -22,7 +24,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from archive_tools import Failed, expect, run
 from many_partitions import CLIENTS, Missing
@@ -32,6 +34,7 @@ from sweep_systems import SOURCES, System
 import packages
 
 SECONDS, RETENTION_SECONDS = int(os.environ.get("RUN_SECONDS", "10")), int(os.environ.get("RETENTION_SECONDS", "1200"))
+RUNS = int(os.environ.get("RUNS", "1"))
 RECORD_BYTES, REPLICAS, LIGHT_RATE, KAFKA_WARM_UP_SECONDS = 1024, 3, 1000, 60
 # Quorate throttles consumers only of records that are older than 10 s.
 BACKLOG_AGE_SECONDS = 11
@@ -49,6 +52,15 @@ class Case:
     client: str = "java"
     producers: int = 1
     keys: str = "unkeyed"
+
+
+class Figures(NamedTuple):
+    mb_per_s: float
+    p50_ms: float
+    p99_ms: float
+    syncs_per_mb: float
+    writes_per_mb: float
+    bytes_per_byte: float
 
 
 # The numbered cases contain each pair of values, except that `quorate bench` always spreads its records as keys would.
@@ -121,7 +133,7 @@ class Sweep:
         expect(done.returncode == 0, f"gnuplot has failed: {done.stderr.strip()}")
         Path(file).write_text(done.stdout)
 
-    def measure(self, system: System, name: str, case: Case, seconds: int) -> str:
+    def measure(self, system: System, name: str, case: Case, seconds: int, is_last: bool = True) -> Figures:
         retention = f"--config retention.bytes={256 << 20} --config segment.bytes={64 << 20}" * (name == "retention")
         shape = f"--partitions {case.partitions} --replication-factor {REPLICAS}"
         self.tool(system, "TopicCommand", f"--create --topic {name} {shape} {retention}")
@@ -134,12 +146,17 @@ class Sweep:
         syncs, writes, written = ((now - then) / stored_mb for then, now in zip(before, system.disk_counters(), strict=True))
         if name == "backlog":
             mb_per_s, light = self.drain(system, case, records)
-        if name == "curve":
+        if name == "curve" and is_last:
             self.trace_curve(system, case, mb_per_s)
         system.set_sync_delay(0)
         self.tool(system, "TopicCommand", f"--delete --topic {name}")
-        p50, p99 = light["ack_ms"]["p50"], light["ack_ms"]["p99"]
-        return f"{mb_per_s:7.1f} {p50:7.1f} {p99:7.1f} {syncs:8.1f} {writes:9.1f} {written / 1e6:6.2f}"
+        return Figures(mb_per_s, light["ack_ms"]["p50"], light["ack_ms"]["p99"], syncs, writes, written / 1e6)
+
+    def medians(self, system: System, name: str, case: Case, seconds: int) -> str:
+        rounds = [self.measure(system, name, case, seconds, is_last=number == RUNS) for number in range(1, RUNS + 1)]
+        if RUNS > 1:
+            print(f"{name}: MB/s in each round:", *(f"{figures.mb_per_s:.1f}" for figures in rounds), file=sys.stderr)
+        return "{:7.1f} {:7.1f} {:7.1f} {:8.1f} {:9.1f} {:6.2f}".format(*map(statistics.median, zip(*rounds, strict=True)))
 
     def run(self, label: str, names: list[str]) -> list[str]:
         """Runs cases on a new cluster until one fails. Returns the remaining ones."""
@@ -151,7 +168,7 @@ class Sweep:
                 case, seconds = CASES[name], RETENTION_SECONDS if name == "retention" else SECONDS
                 what = f"{name:9} {case.sync_ms:7} {case.partitions:10} {case.producers:3} {case.client:10} {case.keys:7}"
                 try:
-                    print(what, self.measure(system, name, case, seconds), label, flush=True)
+                    print(what, self.medians(system, name, case, seconds), label, flush=True)
                 except (Failed, subprocess.TimeoutExpired) as failed:
                     print(f"bench-sweep: case {name} of {label}: {failed}", file=sys.stderr)
                     self.has_failed = True
