@@ -6,10 +6,10 @@
 The variables are set for the nodes. The client is that of the last build, and ratios are to the first one.
 
 In the environment:
-    ROWS               some of small, kafka, idle, failover, latency, bulk, tls and scale [all but scale]
+    ROWS               some of small, kafka, idle, failover, latency, bulk, tls, serial, beside and scale [all but the last two]
     RUNS=3             rounds; a figure is the median of that many runs
     RUN_SECONDS=5      the duration of one run
-    SCALE="1 10"       the thousands of partitions in the row `scale`; 10 needs a hard limit of 16,384 open files
+    SCALE="1 10"       the thousands of partitions in those two rows; 10 needs a hard limit of 16,384 open files
     BENCH_DIR          a directory on the disk to measure [the system's temporary directory]; some 10 GB are needed there for a while
 """
 
@@ -36,14 +36,17 @@ RUNS, SECONDS = int(os.environ.get("RUNS", "3")), int(os.environ.get("RUN_SECOND
 # New partitions have some work left: elections, and leaders that move to other nodes.
 SETTLE_SECONDS = 5
 SMALL = f"bench latency --size 200 --seconds {SECONDS}"
+THOUSANDS = [int(thousands) for thousands in os.environ.get("SCALE", "1 10").split()]
+# The defaults of a machine with that many cores.
+SIXTEEN_CORES = "QUORATE_WORKER_THREADS=16 QUORATE_LOG__WRITER_THREADS=4"
 Figures = Iterator[tuple[str, float]]
 
 
 class Cluster:
     """Three new nodes of one build, which stop when the stack is closed."""
 
-    def __init__(self, build: str, client: Path, stack: ExitStack, is_secure: bool = False) -> None:
-        directory, *variables = build.split(",")
+    def __init__(self, build: str, client: Path, stack: ExitStack, is_secure: bool = False, settings: str = "") -> None:
+        directory, *variables = build.split(",") + settings.split()
         self.programs, self.client, self.port = Path(directory).resolve(), client, free_ports()
         self.work = stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-builds-", dir=os.environ.get("BENCH_DIR")))
         # A secure cluster saves its login among the contexts, which must not be those of the user.
@@ -168,8 +171,43 @@ def tls(start: Start) -> Figures:
     yield from (("consume, MB/s", rates[0]), ("consume with TLS, MB/s", rates[1]), ("consume with TLS / without", rates[1] / rates[0]))
 
 
+def thread_seconds(pid: int, prefix: str) -> list[float]:
+    """Returns the CPU time of each thread of a process whose name has this prefix."""
+    threads = [thread for thread in Path(f"/proc/{pid}/task").iterdir() if (thread / "comm").read_text().startswith(prefix)]
+    return [int((thread / "schedstat").read_text().split()[0]) / 1e9 for thread in threads]
+
+
+def serial(start: Start) -> Figures:
+    for is_secure in (False, True):
+        cluster = start(is_secure=is_secure, settings=SIXTEEN_CORES)
+        cluster.create("serial", 48)
+        result = cluster.call(f"bench produce --topic serial --seconds {SECONDS}")
+        stored_mb = result["mb_per_s"] * result["seconds"]
+        label = "16 cores" + " with TLS" * is_secure
+        writer = max(max(thread_seconds(pid, "log-writer")) for pid in cluster.pids())
+        workers = max(sum(thread_seconds(pid, "tokio")) for pid in cluster.pids())
+        yield f"{label}: MB per CPU s, busiest writer", stored_mb / writer
+        yield f"{label}: MB per CPU s, all workers", stored_mb / workers
+        cluster.stop()
+
+
+def beside(start: Start) -> Figures:
+    """The clusters take turns, because the speed of the disk drifts."""
+    clusters = {thousands: start() for thousands in (0, *THOUSANDS)}
+    for thousands, cluster in clusters.items():
+        for topic in range(thousands):
+            cluster.create(f"t{topic}", 1000)
+        cluster.create("bulk", 4)
+    time.sleep(SETTLE_SECONDS)
+    line = "bench produce --topic bulk --seconds 1"
+    turns = [{thousands: cluster.call(line)["mb_per_s"] for thousands, cluster in clusters.items()} for _ in range(2 * SECONDS)]
+    yield "produce alone, MB/s", statistics.median(turn[0] for turn in turns)
+    for thousands in THOUSANDS:
+        yield f"produce beside {thousands},000 idle partitions / alone", statistics.median(turn[thousands] / turn[0] for turn in turns)
+
+
 def scale(start: Start) -> Figures:
-    for thousands in map(int, os.environ.get("SCALE", "1 10").split()):
+    for thousands in THOUSANDS:
         cluster = start()
         label, began = f"{thousands},000 partitions", time.monotonic()
         for topic in range(thousands):
@@ -194,11 +232,11 @@ def fail_over(cluster: Cluster, label: str) -> Figures:
     yield f"{label}: healthy after a restart, s", time.monotonic() - began
 
 
-ROWS = {row.__name__: row for row in (small, kafka, idle, failover, latency, bulk, tls, scale)}
+ROWS = {row.__name__: row for row in (small, kafka, idle, failover, latency, bulk, tls, serial, beside, scale)}
 
 
 def main() -> None:
-    builds, rows = sys.argv[1:], os.environ.get("ROWS", " ".join(list(ROWS)[:-1])).split()
+    builds, rows = sys.argv[1:], os.environ.get("ROWS", " ".join(list(ROWS)[:-2])).split()
     if not builds or not set(rows) <= set(ROWS) or not all(Path(build.split(",")[0], "quorate-node").is_file() for build in builds):
         sys.exit(__doc__)
     client = Path(builds[-1].split(",")[0], "quorate").resolve()
