@@ -20,6 +20,7 @@ mod group;
 mod healing;
 mod key_stream;
 mod login;
+mod partition_count;
 mod place;
 mod pool;
 mod producer;

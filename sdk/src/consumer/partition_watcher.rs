@@ -7,14 +7,12 @@ use std::{
 };
 
 use quorate_cluster_config::{PartitionId, PartitionIndex, TopicId, TopicName};
-use quorate_protocol::{PartitionCountRequest, TopicSelector, TopicsRequest};
+use quorate_protocol::PartitionCountRequest;
 use tokio::sync::mpsc;
 
 use super::engine::AbortOnDrop;
-use crate::{client::Client, connection::NodeApi, error::Error};
+use crate::{client::Client, error::Error, partition_count::ask};
 
-/// The first version of the client protocol in which a node holds the request until there are new partitions.
-const WAITS_SINCE: u16 = 8;
 /// The long-poll timeout. The next request may go to another node with newer metadata.
 const HELD_MAX: Duration = Duration::from_secs(20);
 /// The minimum interval between requests, because nodes that run older builds respond immediately.
@@ -76,14 +74,6 @@ async fn count(client: &Client, topic: TopicId, known: PartitionIndex) -> Result
     call.timeout += HELD_MAX;
     call.wait = HELD_MAX;
     let request = PartitionCountRequest { topic, known, max_wait: HELD_MAX };
-    let ask = |api: NodeApi, context| async move {
-        if api.version >= WAITS_SINCE {
-            return api.partition_count(context, request).await;
-        }
-        let all = TopicsRequest { selector: TopicSelector::Id(topic), min_metadata_index: 0 };
-        let found = api.topics(context, all).await?;
-        Ok(found.map(|found| found.topics.first().map_or(known, |topic| topic.config.partitions)))
-    };
     let partition = rand::random_range(0..known.max(1));
-    client.router().call_leader(topic, partition, call, ask).await
+    client.router().call_leader(topic, partition, call, |api, context| ask(api, context, request)).await
 }

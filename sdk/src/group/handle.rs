@@ -244,6 +244,22 @@ impl GroupConsumer {
         Ok(())
     }
 
+    /// Takes back a record of the last poll, and the later ones of its partition. They are returned again, and only the
+    /// records before them count as processed.
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] if the record is not from the last poll, or already counts as processed.
+    pub fn put_back(&mut self, record: &ConsumedRecord) -> Result<(), Error> {
+        let is_processed = self.processed.get(&record.id).is_some_and(|next| record.offset < *next);
+        let Some(next) = self.handed_out.get_mut(&record.id).filter(|next| record.offset < **next && !is_processed)
+        else {
+            return Err(Error::InvalidArgument("only a record of the last poll can be put back".to_owned()));
+        };
+        *next = record.offset;
+        self.engine.seek(record.id, record.offset, false);
+        Ok(())
+    }
+
     /// Stops fetching a partition until [`resume`](Self::resume) is called. The partition stays assigned to this
     /// member.
     ///

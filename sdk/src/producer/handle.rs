@@ -9,7 +9,7 @@ use futures::future::join_all;
 use quorate_cluster_config::{PartitionIndex, ProducerId, TopicId, TopicName, TopicOptions, limits::BATCH_BYTES_MAX};
 use quorate_protocol::{ErrorCode, TopicInfo};
 use quorate_record::{BatchBuilder, Compression, Record};
-use tokio::{sync::Semaphore, time::timeout};
+use tokio::{sync::Semaphore, task::JoinSet, time::timeout};
 
 use super::{
     accumulator::{Accumulator, BatchChoice, Pushed},
@@ -17,7 +17,8 @@ use super::{
     delivery::{Delivery, RecordMetadata, UnobservedFailures},
     error::ProduceError,
     partition_task::{PartitionTask, RELEASE_TIMEOUT},
-    partitioner::{Choice, Partitioner},
+    partitioner::Choice,
+    partitions::Partitions,
     record_limits::{SizeLimits, check_headers},
     transaction_scope::TransactionScope,
 };
@@ -42,6 +43,8 @@ impl From<Record> for ProducerRecord {
 /// [`send`](Self::send). Without [`idempotent`](crate::ProducerBuilder::idempotent), it appends each record at most
 /// once.
 ///
+/// It uses partitions that are added to the topic within about 10 seconds. Keys then move to other partitions.
+///
 /// Cloning is cheap, and clones share the buffer, ordering and producer id. When the last clone is dropped, buffered
 /// records are still delivered in the background, but errors are not reported, so call [`close`](Self::close) first.
 #[derive(Clone, Debug)]
@@ -54,9 +57,9 @@ pub struct Producer {
 struct Handle {
     shared: Arc<Shared>,
     default_partition: Option<PartitionIndex>,
-    partitioner: Partitioner,
-    /// One per partition, made with the first record.
-    accumulators: Vec<OnceLock<Arc<Accumulator>>>,
+    partitions: Arc<Partitions>,
+    /// The task that follows added partitions. It ends with the handle.
+    _following: JoinSet<()>,
     closed: AtomicBool,
     /// Always empty. It computes the encoded size of a record.
     empty: BatchBuilder,
@@ -118,7 +121,12 @@ impl Producer {
             Some(transaction) => Arc::clone(&transaction.room),
             None => Arc::new(Semaphore::new(settings.buffer_bytes)),
         };
-        let partition_count = topic.config.partitions;
+        let partitions = Arc::new(Partitions::new(topic.config.partitions));
+        let mut following = JoinSet::new();
+        // A transactional producer looks for added partitions between its transactions.
+        if transaction.is_none() && default_partition.is_none() {
+            following.spawn(partitions.clone().follow(client.clone(), topic.id));
+        }
         let shared = Shared {
             client,
             topic: topic.id,
@@ -135,8 +143,8 @@ impl Producer {
         let handle = Handle {
             shared: Arc::new(shared),
             default_partition,
-            partitioner: Partitioner::new(partition_count),
-            accumulators: (0..partition_count).map(|_| OnceLock::new()).collect(),
+            partitions,
+            _following: following,
             closed: AtomicBool::new(false),
             empty: BatchBuilder::new(Compression::None),
         };
@@ -162,10 +170,13 @@ impl Producer {
     /// [`ProduceError::BufferFull`] if no buffer space became available within the delivery timeout;
     /// [`ProduceError::Closed`].
     pub async fn send(&self, record: ProducerRecord) -> Result<Delivery, ProduceError> {
-        let Handle { shared, partitioner, .. } = &*self.handle;
+        let shared = &self.handle.shared;
+        let partitioner = &self.handle.partitions.partitioner;
         let ProducerRecord { partition, record } = record;
         let partition = partition.or(self.handle.default_partition);
-        partition.map_or(Ok(()), |partition| self.require_partition(partition))?;
+        if let Some(partition) = partition {
+            self.require_partition(partition).await?;
+        }
         let reserved = self.checked_size(&record).await? + RECORD_OVERHEAD;
         if reserved > shared.settings.buffer_bytes {
             return Err(ProduceError::BatchTooLarge { size: reserved, size_max: shared.settings.buffer_bytes });
@@ -213,7 +224,7 @@ impl Producer {
         records: &[Record],
     ) -> Result<RecordMetadata, ProduceError> {
         let settings = &self.handle.shared.settings;
-        self.require_partition(partition)?;
+        self.require_partition(partition).await?;
         if records.is_empty() {
             return Err(ProduceError::EmptyBatch);
         }
@@ -229,9 +240,9 @@ impl Producer {
         }
         let reserved = builder.estimated_size() + RECORD_OVERHEAD;
         self.reserve(reserved).await?;
-        let pushed = self
-            .accumulator(partition)
-            .and_then(|accumulator| accumulator.push_conditional(builder, reserved, expected_end_offset));
+        let pushed = self.with_accumulator(partition, |accumulator| {
+            accumulator.push_conditional(builder, reserved, expected_end_offset)
+        });
         match pushed {
             Ok(delivery) => delivery.await,
             Err(error) => {
@@ -241,8 +252,17 @@ impl Producer {
         }
     }
 
-    fn require_partition(&self, partition: PartitionIndex) -> Result<(), ProduceError> {
-        let partition_count = self.handle.accumulators.len() as u32;
+    pub(crate) fn partition_count(&self) -> u32 {
+        self.handle.partitions.partitioner.partition_count()
+    }
+
+    async fn require_partition(&self, partition: PartitionIndex) -> Result<(), ProduceError> {
+        let Handle { shared, partitions, .. } = &*self.handle;
+        if partition >= partitions.partitioner.partition_count() {
+            // Boxed, so that the future of every `send` stays small.
+            Box::pin(partitions.look_up(&shared.client, shared.topic)).await;
+        }
+        let partition_count = partitions.partitioner.partition_count();
         if partition < partition_count {
             return Ok(());
         }
@@ -310,16 +330,24 @@ impl Producer {
         reserved: usize,
         room: BatchChoice,
     ) -> Result<Pushed, ProduceError> {
-        self.accumulator(partition)?.push(record, reserved, room, self.handle.shared.size_limits.batch_bytes_max())
+        let bytes_max = self.handle.shared.size_limits.batch_bytes_max();
+        self.with_accumulator(partition, |accumulator| accumulator.push(record, reserved, room, bytes_max))
     }
 
-    /// The accumulator of a partition, made with its first record.
-    fn accumulator(&self, partition: PartitionIndex) -> Result<&Arc<Accumulator>, ProduceError> {
+    /// Calls `apply` with the accumulator of a partition, which is made with its first record.
+    fn with_accumulator<T>(
+        &self,
+        partition: PartitionIndex,
+        apply: impl FnOnce(&Accumulator) -> Result<T, ProduceError>,
+    ) -> Result<T, ProduceError> {
         if self.handle.closed.load(Ordering::Acquire) {
             return Err(ProduceError::Closed);
         }
-        let accumulator = self.handle.accumulators.get(partition as usize).ok_or(ProduceError::Closed)?;
-        Ok(accumulator.get_or_init(|| PartitionTask::spawn(partition, &self.handle.shared)))
+        let start = || PartitionTask::spawn(partition, &self.handle.shared);
+        self.handle
+            .partitions
+            .with_slot(partition, |slot| apply(slot.get_or_init(start)))
+            .ok_or(ProduceError::Closed)?
     }
 
     /// Sends buffered records without lingering, and waits until every record sent before this call is acknowledged or
@@ -328,7 +356,8 @@ impl Producer {
     /// # Errors
     /// The first error since the last flush that was not reported because its [`Delivery`] was dropped.
     pub async fn flush(&self) -> Result<(), ProduceError> {
-        let unfinished: Vec<_> = self.handle.started().flat_map(|accumulator| accumulator.flush()).collect();
+        let unfinished: Vec<_> =
+            self.handle.partitions.started().iter().flat_map(|accumulator| accumulator.flush()).collect();
         for completion in unfinished {
             completion.ended().await;
         }
@@ -345,7 +374,8 @@ impl Producer {
         self.handle.close();
         let flushed = self.flush().await;
         // The process may exit after this call, and would cut off the tasks' last messages.
-        let ended = join_all(self.handle.started().map(|accumulator| accumulator.ended()));
+        let started = self.handle.partitions.started();
+        let ended = join_all(started.iter().map(|accumulator| accumulator.ended()));
         _ = timeout(2 * RELEASE_TIMEOUT, ended).await;
         flushed
     }
@@ -355,20 +385,17 @@ impl Producer {
 const RECORD_OVERHEAD: usize = 64;
 
 impl Handle {
-    fn started(&self) -> impl Iterator<Item = &Arc<Accumulator>> {
-        self.accumulators.iter().filter_map(OnceLock::get)
-    }
-
     fn close(&self) {
         self.closed.store(true, Ordering::Release);
-        self.started().for_each(|accumulator| accumulator.close());
+        self.partitions.started().iter().for_each(|accumulator| accumulator.close());
     }
 }
 
 impl Drop for Handle {
     fn drop(&mut self) {
         self.close();
-        let undelivered = self.started().flat_map(|accumulator| accumulator.unfinished());
+        let started = self.partitions.started();
+        let undelivered = started.iter().flat_map(|accumulator| accumulator.unfinished());
         let records: usize = undelivered.map(|batch| batch.records()).sum();
         if records > 0 && self.shared.transaction.is_none() {
             let bytes = self.shared.settings.buffer_bytes.saturating_sub(self.shared.room.available_permits());

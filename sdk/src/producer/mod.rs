@@ -14,6 +14,7 @@ mod handle;
 mod linger;
 mod partition_task;
 mod partitioner;
+mod partitions;
 mod producer_state;
 mod record_limits;
 mod sent_batch;

@@ -19,7 +19,7 @@ pub(super) enum Choice {
 /// full, then the next.
 #[derive(Debug)]
 pub(super) struct Partitioner {
-    partition_count: u32,
+    partition_count: AtomicU32,
     sticky: AtomicU32,
 }
 
@@ -27,19 +27,28 @@ impl Partitioner {
     /// `partition_count` is at least 1.
     pub(super) fn new(partition_count: u32) -> Self {
         // Many short-lived producers should not all begin with partition 0.
-        Self { partition_count, sticky: AtomicU32::new(rand::random_range(0..partition_count.max(1))) }
+        let sticky = AtomicU32::new(rand::random_range(0..partition_count.max(1)));
+        Self { partition_count: AtomicU32::new(partition_count), sticky }
+    }
+
+    pub(super) fn partition_count(&self) -> u32 {
+        self.partition_count.load(Ordering::Acquire)
+    }
+
+    pub(super) fn grow(&self, partition_count: u32) {
+        self.partition_count.fetch_max(partition_count, Ordering::AcqRel);
     }
 
     pub(super) fn choose(&self, key: Option<&[u8]>) -> Choice {
         match key {
-            Some(key) => Choice::Exactly(partition_of_key(key, self.partition_count)),
+            Some(key) => Choice::Exactly(partition_of_key(key, self.partition_count())),
             None => Choice::Sticky(self.sticky.load(Ordering::Relaxed)),
         }
     }
 
     /// Moves on from the partition `full` to the next one, unless another sender has done so already.
     pub(super) fn next_sticky(&self, full: PartitionIndex) -> PartitionIndex {
-        let next = (full + 1) % self.partition_count.max(1);
+        let next = (full + 1) % self.partition_count().max(1);
         match self.sticky.compare_exchange(full, next, Ordering::Relaxed, Ordering::Relaxed) {
             Ok(_) => next,
             Err(current) => current,

@@ -78,6 +78,18 @@ impl<'a> Transaction<'a> {
         self.write(topic, ProducerRecord { partition: Some(partition), record }).await
     }
 
+    /// Returns the number of partitions among which this transaction places the keys of a topic. It follows added partitions
+    /// from one transaction to the next.
+    ///
+    /// # Errors
+    /// [`TransactionError::Aborted`] if the topic cannot be looked up; [`TransactionError::Fenced`].
+    pub async fn partition_count(&mut self, topic: &TopicName) -> Result<u32, TransactionError> {
+        match self.writers.get(topic) {
+            Some(writer) => Ok(writer.partition_count()),
+            None => Ok(self.add_writer(topic).await?.partition_count()),
+        }
+    }
+
     async fn write(&mut self, topic: &TopicName, record: ProducerRecord) -> Result<(), TransactionError> {
         // The rare steps are boxed, so that the future of every `send` stays small.
         let is_healthy = self.scope.as_ref().is_some_and(|scope| scope.failure().is_none());
@@ -139,6 +151,7 @@ impl<'a> Transaction<'a> {
         if let Err(error) = flushed {
             return Err(self.fail(error.into()).await);
         }
+        self.writers.iter().for_each(|(topic, writer)| self.producer.note_partitions(topic, writer.partition_count()));
         let written = self.scope.as_ref().map(|scope| scope.take_written()).unwrap_or_default();
         let committed = match self.decide(true) {
             Some(ending) => commit(ending, written).await,

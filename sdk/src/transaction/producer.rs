@@ -10,6 +10,7 @@ use std::{
 
 use quorate_cluster_config::{TopicName, TopicOptions, TransactionalId};
 use quorate_protocol::{ProducerEpoch, TopicInfo};
+use tokio::time::Instant;
 
 use super::{
     Transaction, TransactionError,
@@ -17,6 +18,7 @@ use super::{
 };
 use crate::{
     error::Error,
+    partition_count::LOOKUP_INTERVAL,
     producer::{Producer, Settings, TransactionScope},
 };
 
@@ -33,8 +35,17 @@ pub struct TransactionalProducer {
     /// The end of the last transaction that sent anything.
     pub(super) ending: Option<Arc<Ending>>,
     /// The topics looked up since the last failure.
-    pub(super) topics: BTreeMap<TopicName, (TopicInfo, TopicOptions)>,
+    pub(super) topics: BTreeMap<TopicName, KnownTopic>,
     pub(crate) aborts: AbortCount,
+}
+
+/// A topic that a producer has written.
+#[derive(Debug)]
+pub(super) struct KnownTopic {
+    info: TopicInfo,
+    options: TopicOptions,
+    /// The time at which the number of its partitions was looked up.
+    counted_at: Instant,
 }
 
 /// A counter that grows whenever a transaction of a producer ends without a confirmed commit. Its group members watch it.
@@ -88,20 +99,32 @@ impl TransactionalProducer {
         Ok(Arc::new(TransactionScope::new(self.session.id.clone(), self.epoch, &self.settings)))
     }
 
+    /// Remembers the partitions that a transaction has found, so that the next one does not move keys back.
+    pub(super) fn note_partitions(&mut self, topic: &TopicName, count: u32) {
+        if let Some(known) = self.topics.get_mut(topic) {
+            known.info.config.partitions = known.info.config.partitions.max(count);
+        }
+    }
+
     /// Returns a producer for the records of a transaction in one topic.
     pub(super) async fn writer(&mut self, topic: &TopicName, scope: Arc<TransactionScope>) -> Result<Producer, Error> {
         let client = &self.session.client;
-        let (info, options) = match self.topics.remove(topic) {
+        let mut known = match self.topics.remove(topic) {
             Some(known) => known,
             None => {
                 let info = client.topic(topic).await?;
                 let options = client.topic_options(&info).await?;
-                (info, options)
+                KnownTopic { info, options, counted_at: Instant::now() }
             }
         };
-        let writer = Producer::in_transaction(client.clone(), (&info, &options), scope, self.settings);
+        if known.counted_at.elapsed() >= LOOKUP_INTERVAL {
+            let partitions = &mut known.info.config.partitions;
+            *partitions = client.current_partition_count(known.info.id, *partitions).await;
+            known.counted_at = Instant::now();
+        }
+        let writer = Producer::in_transaction(client.clone(), (&known.info, &known.options), scope, self.settings);
         if self.topics.len() < TOPICS_CACHED_MAX {
-            self.topics.insert(topic.clone(), (info, options));
+            self.topics.insert(topic.clone(), known);
         }
         Ok(writer)
     }

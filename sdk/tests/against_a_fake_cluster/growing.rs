@@ -117,3 +117,28 @@ async fn members_that_begin_at_the_end_read_new_partitions_from_their_beginning(
         assert_eq!(read_as_member(&mut second, 3).await, BTreeSet::from([(0, 2), (1, 1), (2, 0)]), "{mode:?}");
     }
 }
+
+#[tokio::test]
+async fn running_producers_use_new_partitions() {
+    let cluster = FakeCluster::start(2, 1).await;
+    let client = cluster.client().await;
+    let by_key = client.producer(&orders()).build().await.unwrap();
+    let by_number = client.producer(&orders()).build().await.unwrap();
+    let mut transactional = client.transactional("billing").build().await.unwrap();
+    // This key belongs to the last of four partitions.
+    let record = || Record::new("x", 0).with_key("abc");
+    let mut partitions = async || {
+        let mut transaction = transactional.begin();
+        transaction.send(&orders(), record()).await.unwrap();
+        let in_transaction = transaction.commit().await.unwrap()[0].partition;
+        [in_transaction, by_key.send(record().into()).await.unwrap().await.unwrap().partition]
+    };
+    assert_eq!(partitions().await, [0, 0]);
+    cluster.grow(4);
+    by_number.send(ProducerRecord { partition: Some(2), record: record() }).await.unwrap().await.unwrap();
+    let began = Instant::now();
+    while partitions().await != [3, 3] {
+        assert!(began.elapsed() < Duration::from_secs(120), "the producers stay with one partition");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
