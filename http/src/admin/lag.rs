@@ -47,8 +47,12 @@ mod tests {
                 .map(|(index, offset)| (id(*index), CommittedOffset { offset: *offset, committed_at_ms: 0 }))
                 .collect(),
         };
-        assert_eq!(lag(&group(&[(0, 4), (1, 1)]), &ends), Some(6 + 5));
-        assert_eq!(lag(&group(&[(0, 11)]), &ends), Some(0), "the end was reported before the commit");
-        assert_eq!(lag(&group(&[(9, 1)]), &ends), None);
+        assert_eq!(
+            lag(&group(&[(0, 4), (1, 1)]), &ends),
+            Some(6 + 5 + 10),
+            "all records count where nothing is committed"
+        );
+        assert_eq!(lag(&group(&[(0, 11), (1, 10), (2, 10)]), &ends), Some(0), "the end was reported before the commit");
+        assert_eq!(lag(&group(&[(0, 1)]), &RetainedOffsets::default()), None);
     }
 }

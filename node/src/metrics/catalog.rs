@@ -124,7 +124,7 @@ catalog! {
         TOPIC_BYTES: Gauge "topic_bytes" [topic]
             "Size of the partitions that this node leads, counting one replica each";
         CONSUMER_GROUP_LAG: Gauge "consumer_group_lag" [group, topic, partition]
-            "Retained records from the committed offset to the last readable one; reported by the group's coordinator";
+            "Retained records from the committed offset, or without one from the first, to the last readable one; reported by the group's coordinator";
         CONSUMER_GROUP_MISSED_RECORDS: Gauge "consumer_group_missed_records" []
             "Records that were deleted after the committed offset of a group, summed over the groups that this node coordinates";
         CONSUMER_GROUP_OFFSETS_BEYOND_END: Gauge "consumer_group_offsets_beyond_end" []

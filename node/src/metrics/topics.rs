@@ -1,9 +1,15 @@
 //! The metrics with a series per topic or consumer group. Their number is bounded, so that they cannot overload a monitoring system.
 
-use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    sync::Arc,
+    time::Duration,
+};
 
 use quorate::Lag;
-use quorate_cluster_config::{PartitionId, TopicId, visible};
+use quorate_cluster_config::{Name, PartitionId, TopicId, visible};
+use quorate_metadata::{MetadataState, TopicRow};
 use quorate_node_broker::{Broker, coordinators::Committed};
 use quorate_node_cluster::{LedSize, Member};
 use tokio::runtime::Handle;
@@ -37,12 +43,13 @@ impl TopicSeries {
         let mut offsets = offsets.unwrap_or_default();
         let view = member.view();
         let mut retained: BTreeMap<PartitionId, Range<u64>> = BTreeMap::new();
-        for (_, replica) in offsets.offsets.iter().flat_map(|(_, partition, _)| view.replicas(*partition)) {
+        let mut uncommitted = uncommitted(&state, &offsets);
+        let all = || offsets.offsets.iter().chain(&uncommitted);
+        for (_, replica) in all().flat_map(|(_, partition, _)| view.replicas(*partition)) {
             let range = retained.entry(replica.partition).or_default();
             *range = range.start.max(replica.log_start_offset)..range.end.max(replica.high_watermark);
         }
-        let unsettled =
-            offsets.offsets.iter().filter(|(_, id, offset)| retained.get(id).is_some_and(|range| *offset != range.end));
+        let unsettled = all().filter(|(_, id, offset)| retained.get(id).is_some_and(|range| *offset != range.end));
         let ends = Handle::current().block_on(member.record_ends(unsettled.map(|(_, id, _)| *id).collect()));
         let end = |id: &PartitionId| Some(ends.get(id)?.end.max(retained.get(id)?.end));
         let beyond_end =
@@ -52,6 +59,13 @@ impl TopicSeries {
                 range.end = gap.start.max(range.start);
             }
         }
+        // All retained records of such a partition are lag, and the group has missed none.
+        uncommitted.retain_mut(|(_, id, offset)| {
+            let range = retained.get(id).cloned().unwrap_or_default();
+            *offset = range.start;
+            !range.is_empty()
+        });
+        offsets.offsets.extend(uncommitted);
         let name = |topic| state.topic(topic).map(|row| row.name.to_string());
         Self { beyond_end, ..Self::of(name, member.replicas.led_sizes(), &offsets, &retained) }
     }
@@ -107,11 +121,21 @@ impl TopicSeries {
     }
 }
 
+/// Returns the partitions without a committed offset, in the topics in which their group has one, with offset 0.
+fn uncommitted(state: &MetadataState, committed: &Committed) -> Vec<(Name, PartitionId, u64)> {
+    let known = BTreeSet::from_iter(committed.offsets.iter().map(|(group, partition, _)| (group, *partition)));
+    let topics = BTreeSet::from_iter(known.iter().map(|(group, partition)| (*group, partition.topic)));
+    let all = topics.into_iter().flat_map(|(group, topic)| {
+        state.topic(topic).into_iter().flat_map(TopicRow::partition_ids).map(move |partition| (group, partition))
+    });
+    // If offsets were left out, there is no room, and partitions would only seem to have none.
+    let room = SERIES_MAX.saturating_sub(committed.offsets.len());
+    all.filter(|of| !known.contains(of)).take(room).map(|(group, partition)| (group.clone(), partition, 0)).collect()
+}
+
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
-    use quorate_cluster_config::Name;
-
     use super::*;
 
     fn series(groups: u64) -> TopicSeries {

@@ -1,6 +1,9 @@
 //! Admin operations on consumer groups.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate_cluster_config::{
@@ -51,22 +54,41 @@ impl Client {
         }
     }
 
-    /// Returns a group's lag in each partition that has a committed offset. A partition is omitted if its lag cannot be
-    /// determined within the `within` timeout, for example because it has no leader or its topic was deleted. It is also
-    /// omitted if its committed offset is beyond its end, where the group would skip new records.
+    /// Returns a group's lag in each partition that has a committed offset. In the other partitions of the same topics, all
+    /// retained records count as lag, and those without any are omitted.
+    ///
+    /// A partition is omitted if its lag cannot be determined within the `within` timeout, for example because it has no leader
+    /// or its topic was deleted. It is also omitted if its committed offset is beyond its end, where the group would skip new
+    /// records. If a partition without a committed offset cannot be examined, its whole topic is omitted.
     pub async fn group_lag(&self, group: &GroupInfo, within: Duration) -> BTreeMap<PartitionId, Lag> {
         let deadline = active_clock::now() + bounded(within);
-        let committed: Vec<_> = group.committed.iter().map(|(id, committed)| (*id, committed.offset)).collect();
-        stream::iter(committed)
-            .map(|(id, offset)| async move {
-                let lag = active_clock::until(deadline, self.lag(id, offset)).await?.ok()?;
-                let end = active_clock::until(deadline, self.end_offset(id, Isolation::Uncommitted));
-                (lag.records > 0 || offset <= end.await?.ok()?).then_some((id, lag))
-            })
-            .buffer_unordered(PARTITIONS_ASKED_MAX)
-            .filter_map(|lag| async move { lag })
-            .collect()
-            .await
+        let mut offsets: BTreeMap<_, _> =
+            group.committed.iter().map(|(id, committed)| (*id, Some(committed.offset))).collect();
+        let mut unknown_topics = BTreeSet::new();
+        for topic in BTreeSet::from_iter(offsets.keys().map(|id| id.topic)) {
+            let count = active_clock::until(deadline, self.current_partition_count(topic, 0)).await.unwrap_or(0);
+            (0..count).for_each(|index| _ = offsets.entry(PartitionId { topic, index }).or_default());
+            unknown_topics.extend((count == 0).then_some(topic));
+        }
+        let lag = |id, offset: Option<u64>| async move {
+            let lag = active_clock::until(deadline, self.lag(id, offset.unwrap_or(0))).await?.ok()?;
+            let end = active_clock::until(deadline, self.end_offset(id, Isolation::Uncommitted));
+            (lag.records > 0 || offset.is_none() || offset? <= end.await?.ok()?).then_some(lag)
+        };
+        let mut found = stream::iter(offsets)
+            .map(|(id, offset)| async move { (id, offset.is_some(), lag(id, offset).await) })
+            .buffer_unordered(PARTITIONS_ASKED_MAX);
+        let mut lags = BTreeMap::new();
+        while let Some((id, is_committed, lag)) = found.next().await {
+            match lag {
+                Some(lag) if is_committed || lag.records > 0 => _ = lags.insert(id, lag),
+                // Callers do not know of this partition, and would take the lag of the others for that of the topic.
+                None if !is_committed => _ = unknown_topics.insert(id.topic),
+                _ => {}
+            }
+        }
+        lags.retain(|id, _| !unknown_topics.contains(&id.topic));
+        lags
     }
 
     /// Deletes a consumer group and its committed offsets. The group must have no members.

@@ -35,7 +35,7 @@ pub struct GroupView {
     pub epoch: u64,
     /// The members of the group.
     pub members: Vec<MemberView>,
-    /// The partitions that are assigned to a member or have a committed offset.
+    /// The partitions that are assigned to a member, have a committed offset, or have unread records.
     pub partitions: Vec<GroupPartitionView>,
 }
 
@@ -138,7 +138,7 @@ impl GroupView {
     pub fn new(group: &GroupInfo, names: &BTreeMap<TopicId, TopicName>, lags: &BTreeMap<PartitionId, Lag>) -> Self {
         let committed: BTreeMap<PartitionId, CommittedOffset> = group.committed.iter().copied().collect();
         let members = group.members.iter().flat_map(|member| member.assigned.iter().chain(&member.revoking));
-        let partitions: BTreeSet<PartitionId> = committed.keys().chain(members).copied().collect();
+        let partitions: BTreeSet<PartitionId> = committed.keys().chain(members).chain(lags.keys()).copied().collect();
         let partitions = partitions
             .into_iter()
             .map(|id| GroupPartitionView::new(id, group, names, committed.get(&id), lags.get(&id)));

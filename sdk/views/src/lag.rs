@@ -2,7 +2,7 @@
 //! of groups use it.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, BTreeSet},
     ops::Range,
 };
 
@@ -10,7 +10,7 @@ use quorate::{Client, GroupInfo, Lag, PartitionId, PartitionInfo, ReplicaRole, T
 
 /// The offsets that each partition holds.
 #[derive(Clone, Debug, Default)]
-pub struct RetainedOffsets(HashMap<PartitionId, Range<u64>>);
+pub struct RetainedOffsets(BTreeMap<PartitionId, Range<u64>>);
 
 impl RetainedOffsets {
     /// Collects the offsets of all partitions of these topics.
@@ -22,10 +22,8 @@ impl RetainedOffsets {
     /// Returns the offsets of a group's partitions, without those after their last committed record. That takes one request if the
     /// group does not seem to be at the end. Returns none if it has committed an offset beyond the end, because its lag is then unknown.
     pub async fn readable_by(&self, client: &Client, group: &GroupInfo) -> Self {
-        let mut readable: Self =
-            group.committed.iter().filter_map(|(id, _)| Some((*id, self.0.get(id)?.clone()))).collect();
-        let mut committed: BTreeMap<_, _> =
-            group.committed.iter().map(|(id, committed)| (*id, committed.offset)).collect();
+        let mut committed = self.positions(group);
+        let mut readable: Self = committed.keys().filter_map(|id| Some((*id, self.0.get(id)?.clone()))).collect();
         committed.retain(|id, offset| self.0.get(id).is_some_and(|offsets| offsets.end != *offset));
         if !committed.is_empty() {
             for (id, gap) in client.record_ends(&Vec::from_iter(committed.keys().copied())).await.unwrap_or_default() {
@@ -44,11 +42,19 @@ impl RetainedOffsets {
         readable
     }
 
-    /// Returns the number of unread records in each known partition for which the group has committed an offset.
+    /// Returns the number of unread records in each known partition of the topics in which the group has committed an offset.
     pub fn lags<'a>(&'a self, group: &'a GroupInfo) -> impl Iterator<Item = (PartitionId, u64)> + 'a {
-        let committed = group.committed.iter();
-        committed
-            .filter_map(|(id, committed)| Some((*id, Lag::records_after(committed.offset, self.0.get(id)?.clone()))))
+        let positions = self.positions(group).into_iter();
+        positions.filter_map(|(id, offset)| Some((id, Lag::records_after(offset, self.0.get(&id)?.clone()))))
+    }
+
+    /// Returns the committed offsets of a group, and 0 for the other partitions of their topics.
+    fn positions(&self, group: &GroupInfo) -> BTreeMap<PartitionId, u64> {
+        let topics = BTreeSet::from_iter(group.committed.iter().map(|(id, _)| id.topic));
+        let partitions = |topic| self.0.range(PartitionId { topic, index: 0 }..=PartitionId { topic, index: u32::MAX });
+        let mut positions: BTreeMap<_, _> = topics.into_iter().flat_map(partitions).map(|(id, _)| (*id, 0)).collect();
+        positions.extend(group.committed.iter().map(|(id, committed)| (*id, committed.offset)));
+        positions
     }
 }
 

@@ -98,14 +98,16 @@ fn rows<'a>(group: &'a GroupInfo, lags: &BTreeMap<PartitionId, Lag>) -> Vec<Row<
     for member in &group.members {
         readers.extend(member.assigned.iter().map(|id| (*id, (member, false))));
     }
-    let ids: BTreeSet<PartitionId> = committed.keys().chain(readers.keys()).copied().collect();
+    let ids: BTreeSet<PartitionId> = committed.keys().chain(readers.keys()).chain(lags.keys()).copied().collect();
     let row = |id: PartitionId| {
         let (member, is_given_up) =
             readers.get(&id).map_or((None, false), |(member, given_up)| (Some(*member), *given_up));
         Row { id, committed: committed.get(&id).copied(), lag: lags.get(&id).copied(), member, is_given_up }
     };
     let mut rows: Vec<Row<'_>> = ids.into_iter().map(row).collect();
-    rows.sort_by_key(|row| (row.committed.is_none(), Reverse(row.lag.map_or(u64::MAX, |lag| lag.records))));
+    rows.sort_by_key(|row| {
+        (row.committed.is_none() && row.lag.is_none(), Reverse(row.lag.map_or(u64::MAX, |lag| lag.records)))
+    });
     rows
 }
 
