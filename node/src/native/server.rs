@@ -12,7 +12,7 @@ use quorate_node_broker::{
         append,
         append_order::{AppendQueue, QueuedAppend},
     },
-    quotas::Gate,
+    quotas::{Gate, RequestKind},
     session::ClientSession,
     transactions::Writer,
 };
@@ -21,7 +21,10 @@ use quorate_protocol::{
     ApiError, ClientProtocol, ConditionalProduce, ErrorCode, ProduceRequest, ProduceResponse, QuorateApi,
     QuorateApiRequest, QuorateApiResponse, has_key, with_private_key,
 };
-use tarpc::server::{BaseChannel, Channel, Serve, serve as serve_with};
+use tarpc::{
+    ClientMessage,
+    server::{BaseChannel, Channel, Serve, serve as serve_with},
+};
 use tokio::time::{Instant, timeout};
 
 use super::{
@@ -72,6 +75,8 @@ impl Server {
             transport,
             pauses: pauses.clone(),
             gate: Gate::new(self.session.account.clone()),
+            kind_of,
+            waiting: None,
             alive: Some(alive),
             on_response: count_error,
         };
@@ -199,6 +204,24 @@ async fn append_in_turn(
         return Err(ApiError::new(ErrorCode::Overloaded, "the connection was closed while the batch waited").into());
     }
     checked.append().await
+}
+
+/// Returns the kind of a request, which selects the quotas that delay it.
+fn kind_of(message: &ClientMessage<QuorateApiRequest>) -> RequestKind {
+    use QuorateApiRequest as Call;
+    let ClientMessage::Request(request) = message else { return RequestKind::Other };
+    match request.message {
+        Call::Produce { .. }
+        | Call::ProduceInTransaction { .. }
+        | Call::ProduceIf { .. }
+        | Call::ProduceIfFirstAttempt { .. } => RequestKind::Write,
+        Call::Fetch { .. }
+        | Call::FetchAny { .. }
+        | Call::FetchSparse { .. }
+        | Call::FetchUncommitted { .. }
+        | Call::ReadKey { .. } => RequestKind::Read,
+        _ => RequestKind::Other,
+    }
 }
 
 /// Returns the append in a request, with its transactional id.

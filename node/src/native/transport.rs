@@ -13,7 +13,10 @@ use std::{
 };
 
 use futures::{Sink, Stream, StreamExt, sink::SinkExt, task::AtomicWaker};
-use quorate_node_broker::{counters::COUNTERS, quotas::Gate};
+use quorate_node_broker::{
+    counters::COUNTERS,
+    quotas::{Gate, RequestKind},
+};
 use quorate_protocol::QuorateApiResponse;
 use tarpc::Response;
 
@@ -21,10 +24,13 @@ use super::permissions;
 
 /// A transport that drops `alive` when nothing more can be received. The client's requests may keep running long after
 /// that.
-pub(super) struct ObservedTransport<T, A, L> {
+pub(super) struct ObservedTransport<T, A, L, R> {
     pub(super) transport: T,
     /// Delays requests while the client is throttled. Responses are not delayed.
     pub(super) gate: Gate,
+    pub(super) kind_of: fn(&R) -> RequestKind,
+    /// The request that waits at the gate. Its kind is known only after it has been read.
+    pub(super) waiting: Option<R>,
     pub(super) pauses: ReadPauses,
     pub(super) alive: Option<A>,
     /// Called for each response.
@@ -75,31 +81,44 @@ pub(super) fn count_error(response: &Response<QuorateApiResponse>) {
     }
 }
 
-impl<T, A, L, Item, Error> Stream for ObservedTransport<T, A, L>
+impl<T, A, L, R, Error> Stream for ObservedTransport<T, A, L, R>
 where
-    T: Stream<Item = Result<Item, Error>> + Unpin,
+    T: Stream<Item = Result<R, Error>> + Unpin,
     A: Unpin,
     L: Unpin,
+    R: Unpin,
 {
-    type Item = Result<Item, Error>;
+    type Item = Result<R, Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        ready!(self.pauses.poll_ended(context));
-        ready!(self.gate.poll_open(context));
-        let received = ready!(self.transport.poll_next_unpin(context));
-        self.gate.close();
-        if matches!(received, None | Some(Err(_))) {
-            self.alive = None;
+        let request = match self.waiting.take() {
+            Some(request) => request,
+            None => {
+                ready!(self.pauses.poll_ended(context));
+                match ready!(self.transport.poll_next_unpin(context)) {
+                    Some(Ok(request)) => request,
+                    ended => {
+                        self.alive = None;
+                        return Poll::Ready(ended);
+                    }
+                }
+            }
+        };
+        let kind = (self.kind_of)(&request);
+        if self.gate.poll_pass(kind, context).is_pending() {
+            self.waiting = Some(request);
+            return Poll::Pending;
         }
-        Poll::Ready(received)
+        Poll::Ready(Some(Ok(request)))
     }
 }
 
-impl<T, A, L, Item> Sink<Item> for ObservedTransport<T, A, L>
+impl<T, A, L, R, Item> Sink<Item> for ObservedTransport<T, A, L, R>
 where
     T: Sink<Item> + Unpin,
     A: Unpin,
     L: Fn(&Item) + Unpin,
+    R: Unpin,
 {
     type Error = T::Error;
 
@@ -137,7 +156,15 @@ mod tests {
         let pauses = ReadPauses::default();
         let pause = pauses.begin();
         let gate = Gate::new(Arc::default());
-        let mut observed = ObservedTransport { transport, gate, pauses, alive: Some(alive), on_response: () };
+        let mut observed = ObservedTransport {
+            transport,
+            gate,
+            kind_of: |_: &i32| RequestKind::Other,
+            waiting: None,
+            pauses,
+            alive: Some(alive),
+            on_response: (),
+        };
         assert_eq!(observed.next().now_or_never(), None);
         drop(pause);
         assert_eq!((observed.next().await, held.strong_count()), (Some(Ok(1)), 1));

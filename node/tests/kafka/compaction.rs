@@ -198,10 +198,14 @@ async fn tombstones_expire_and_consumers_cross_the_gaps_at_both_ends() {
     partition.keeps("1b 3a- 4c-").await;
     partition.wait_for("1b |4").await;
     // A client that would deliver a marker gets one before its position.
-    let old =
-        partition.client.call(4, &fetch(TOPIC, [(0, 4)], PATIENCE)).await.responses.remove(0).partitions.remove(0);
-    let batches = old.records.unwrap().into_bytes();
-    assert_eq!(batches, filler(3, 4, leader_epoch(&batches)));
+    for (client, version, max_bytes, marker) in
+        [("kafka-python", 4, 50 << 20, 3), ("kafka-go", 10, 1 << 20, 3), ("Sarama", 10, 50 << 20, 4)]
+    {
+        let request = FetchRequest { max_bytes, ..fetch(TOPIC, [(0, 4)], PATIENCE) };
+        let old = partition.client.call(version, &request).await.responses.remove(0).partitions.remove(0);
+        let batches = old.records.unwrap().into_bytes();
+        assert_eq!(batches, filler(marker, 4, leader_epoch(&batches)), "{client}");
+    }
     // The filler does not wait for `min_bytes`, and a consumer at the end gets none.
     let request = FetchRequest { min_bytes: 1 << 20, ..fetch(TOPIC, [(0, 2)], 2 * PATIENCE) };
     let response = partition.client.fetch(&request).await.remove(0);

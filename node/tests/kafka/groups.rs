@@ -450,3 +450,26 @@ pub(crate) async fn connect_to_living_coordinator(bootstrap: &mut Client, killed
     .await;
     Client::connect(&quorate::Address::parse(&format!("{}:{}", found.host, found.port)).unwrap()).await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_offset_with_leader_epoch_zero_has_no_epoch_and_other_partitions_count_as_lag() {
+    let server = Server::start().await;
+    let mut bootstrap = server.with_topic("orders", 3).await;
+    let mut member = Member::connect(&mut bootstrap, None).await;
+    let partitions = vec![OffsetCommitRequestPartition { committed_leader_epoch: 0, ..Default::default() }];
+    let request = OffsetCommitRequest {
+        group_id: GROUP.to_owned(),
+        generation_id_or_member_epoch: -1,
+        topics: vec![OffsetCommitRequestTopic { name: "orders".to_owned(), topic_id: 0, partitions }],
+        ..OffsetCommitRequest::default()
+    };
+    assert_eq!(member.client.call(9, &request).await.topics[0].partitions[0].error_code, ErrorCode::NONE);
+    assert_eq!(committed(&mut member.client).await.1, -1);
+
+    let sdk = server.sdk().await;
+    let producer = sdk.producer(&TopicName::parse("orders").unwrap()).build().await.unwrap();
+    producer.send_batch_at(1, 0, &[quorate::Record::new("a", 0), quorate::Record::new("b", 0)]).await.unwrap();
+    let lags = sdk.group_lag(&sdk.group(&Name::parse(GROUP).unwrap()).await.unwrap(), Duration::from_secs(60)).await;
+    assert_eq!(Vec::from_iter(lags.iter().map(|(id, lag)| (id.index, lag.records))), [(0, 0), (1, 2)]);
+    server.stop().await;
+}

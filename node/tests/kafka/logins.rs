@@ -158,6 +158,7 @@ async fn a_token_that_expires_is_renewed_on_the_same_connection_and_by_nobody_el
     }
     let other = log_in(&mut client, SHA_256, "bob", other.expose()).await;
     assert_eq!(other.error_code, ErrorCode::SASL_AUTHENTICATION_FAILED);
+    assert_eq!(client.frame().await, None, "a failed attempt closes the connection");
     server.stop().await;
 }
 

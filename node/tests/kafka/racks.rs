@@ -136,5 +136,17 @@ async fn a_new_leader_rejects_a_fetch_for_an_earlier_epoch() {
     for (epoch, expected) in [(-1, ErrorCode::NONE), (0, ErrorCode::NONE), (1, ErrorCode::FENCED_LEADER_EPOCH)] {
         eventually(async || codes(epoch).await.contains(&expected).then_some(())).await;
     }
+    let mut request = from_rack("", 0, Duration::ZERO);
+    request.topics[0].partitions[0].current_leader_epoch = 1;
+    let topics = clients[0].call(12, &MetadataRequest { topics: None, ..MetadataRequest::default() }).await.topics;
+    let topic = topics.iter().find(|topic| topic.name.as_ref() == Some(&request.topics[0].topic));
+    request.topics[0].topic_id = topic.unwrap().topic_id;
+    eventually(async || {
+        let responses = [clients[0].call(16, &request).await, clients[1].call(16, &request).await];
+        let mut partitions = responses.iter().map(|response| &response.responses[0].partitions[0]);
+        let fenced = partitions.find(|partition| partition.error_code == ErrorCode::FENCED_LEADER_EPOCH)?;
+        (fenced.current_leader.leader_epoch > 1).then_some(())
+    })
+    .await;
     nodes.stop().await;
 }

@@ -55,6 +55,17 @@ pub struct Totals {
     pub connections: u64,
 }
 
+/// The kind of a request. The quota on requests delays all kinds, and a quota on bytes only its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RequestKind {
+    /// It appends records.
+    Write,
+    /// It fetches records.
+    Read,
+    /// It does neither.
+    Other,
+}
+
 /// The error when a user has reached their connection quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct QuotaReached(pub(crate) u64);
@@ -142,22 +153,22 @@ impl Account {
         most.map_or(bytes_max, |most| bytes_max.min(most.max(1)))
     }
 
-    /// Returns the time for which the next request will be throttled.
-    pub fn delay(&self) -> Duration {
+    /// Returns the time for which the next request of a kind will be throttled.
+    pub fn delay(&self, kind: RequestKind) -> Duration {
         if !self.is_limited.load(Relaxed) {
             return Duration::ZERO;
         }
         let now = Instant::now();
-        self.used.lock().until(now).map_or(Duration::ZERO, |until| until - now)
+        self.used.lock().until(kind, now).map_or(Duration::ZERO, |until| until - now)
     }
 
     /// Throttles a connection. Returns the end of the delay, or `None` if the user is within their quota.
-    pub(super) fn throttle(&self) -> Option<Instant> {
+    pub(super) fn throttle(&self, kind: RequestKind) -> Option<Instant> {
         if !self.is_limited.load(Relaxed) {
             return None;
         }
         let (now, mut used) = (Instant::now(), self.used.lock());
-        let until = used.until(now)?;
+        let until = used.until(kind, now)?;
         used.totals.delayed += until - now;
         Some(until)
     }
@@ -180,9 +191,14 @@ impl Account {
 }
 
 impl Used {
-    /// Returns the time until which at least one of the user's limits is exhausted.
-    fn until(&self, now: Instant) -> Option<Instant> {
-        [self.input, self.output, self.requests].iter().filter_map(|rate| rate.until(now)).max()
+    /// Returns the time until which a limit for this kind of request is exhausted.
+    fn until(&self, kind: RequestKind, now: Instant) -> Option<Instant> {
+        let of_bytes = match kind {
+            RequestKind::Write => self.input.until(now),
+            RequestKind::Read => self.output.until(now),
+            RequestKind::Other => None,
+        };
+        of_bytes.max(self.requests.until(now))
     }
 }
 
@@ -198,7 +214,7 @@ pub(super) mod tests {
     use quorate_cluster_config::{ANONYMOUS, QuotaKind, QuotaOf};
     use quorate_metadata::{QuotaRow, Row};
 
-    use super::*;
+    use super::{RequestKind::*, *};
     use crate::quotas::account;
 
     /// Returns metadata at a revision, with a quota for unauthenticated clients.
@@ -220,19 +236,20 @@ pub(super) mod tests {
         let account = account();
         account.charge_request(&state(1, &[]), 1 << 30);
         assert_eq!(
-            (account.throttle(), account.totals()),
+            (account.throttle(Write), account.totals()),
             (None, Totals::default()),
             "without a quota nothing is counted"
         );
         let limited = state(2, &[(QuotaKind::In, 1 << 20)]);
         account.charge_request(&limited, 1 << 20);
-        assert_eq!(account.throttle(), None, "the burst is one second of quota");
+        assert_eq!(account.throttle(Write), None, "the burst is one second of quota");
         account.charge_request(&limited, 1 << 20);
-        assert!(account.throttle().is_some() && account.delay() > Duration::ZERO);
+        assert!(account.throttle(Write).is_some() && account.delay(Write) > Duration::ZERO);
+        assert_eq!([account.throttle(Read), account.throttle(Other)], [None; 2]);
         let totals = account.totals();
         assert_eq!((totals.requests, totals.in_bytes, totals.delayed.is_zero()), (2, 2 << 20, false));
         account.charge_request(&state(3, &[]), 1);
-        assert_eq!((account.throttle(), account.delay()), (None, Duration::ZERO));
+        assert_eq!((account.throttle(Write), account.delay(Write)), (None, Duration::ZERO));
     }
 
     #[test]
@@ -241,16 +258,17 @@ pub(super) mod tests {
         let (account, limited) = (account(), state(1, &numbers));
         account.charge_request(&limited, 1 << 30);
         assert_eq!(
-            (account.throttle(), account.fetch_bytes_max(1 << 20), account.fetch_bytes_max(9)),
+            (account.throttle(Read), account.fetch_bytes_max(1 << 20), account.fetch_bytes_max(9)),
             (None, 1_000, 9)
         );
         account.charge_fetch(9_000);
-        assert!(account.throttle().is_some());
+        assert!(account.throttle(Read).is_some());
+        assert_eq!([account.throttle(Write), account.throttle(Other)], [None; 2]);
         let (account, limited) = (account::tests::account(), state(1, &numbers[1..]));
         (0..10).for_each(|_| account.charge_request(&limited, 0));
-        assert_eq!((account.throttle(), account.fetch_bytes_max(1 << 20)), (None, 1 << 20));
+        assert_eq!((account.throttle(Other), account.fetch_bytes_max(1 << 20)), (None, 1 << 20));
         (0..10).for_each(|_| account.charge_request(&limited, 0));
-        assert!(account.throttle().is_some());
+        assert!(account.throttle(Other).is_some());
     }
 
     #[test]

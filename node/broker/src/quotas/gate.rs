@@ -9,48 +9,36 @@ use std::{
 
 use tokio::time::{Sleep, sleep_until};
 
-use super::account::Account;
+use super::account::{Account, RequestKind};
 
-/// A gate that each request of a connection must pass before it is read.
+/// A gate that each request of a connection must pass before it is served.
 #[derive(Debug)]
 pub struct Gate {
     account: Arc<Account>,
-    /// True if the next request may be read.
-    is_open: bool,
     pause: Option<Pin<Box<Sleep>>>,
 }
 
 impl Gate {
     /// Creates a gate that enforces the quota of an account.
     pub fn new(account: Arc<Account>) -> Self {
-        Self { account, is_open: false, pause: None }
+        Self { account, pause: None }
     }
 
-    /// Becomes ready when the next request may be read, after at most one second. Stays ready until
-    /// [`close`](Self::close).
-    pub fn poll_open(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        if self.is_open {
-            return Poll::Ready(());
-        }
+    /// Becomes ready when one request of this kind may pass, after at most one second.
+    pub fn poll_pass(&mut self, kind: RequestKind, context: &mut Context<'_>) -> Poll<()> {
         if self.pause.is_none() {
-            self.pause = self.account.throttle().map(|until| Box::pin(sleep_until(until)));
+            self.pause = self.account.throttle(kind).map(|until| Box::pin(sleep_until(until)));
         }
         if let Some(pause) = &mut self.pause {
             ready!(pause.as_mut().poll(context));
         }
-        (self.is_open, self.pause) = (true, None);
+        self.pause = None;
         Poll::Ready(())
     }
 
-    /// Closes the gate after a request has been read.
-    pub fn close(&mut self) {
-        self.is_open = false;
-    }
-
-    /// Waits until one request may be read.
-    pub async fn pass(&mut self) {
-        poll_fn(|context| self.poll_open(context)).await;
-        self.close();
+    /// Waits until one request of this kind may pass.
+    pub async fn pass(&mut self, kind: RequestKind) {
+        poll_fn(|context| self.poll_pass(kind, context)).await;
     }
 }
 
@@ -73,7 +61,7 @@ mod tests {
         let client = async || {
             let (mut gate, mut turns) = (Gate::new(greedy.clone()), 0);
             while taken.get() < ALL {
-                gate.pass().await;
+                gate.pass(RequestKind::Other).await;
                 greedy.charge_request(&limited, 0);
                 taken.set(taken.get() + 1);
                 turns += 1;
@@ -84,6 +72,6 @@ mod tests {
         let (first, second) = tokio::join!(client(), client());
         assert!(first >= ALL / 3 && second >= ALL / 3, "{first} {second}");
         assert!(!greedy.totals().delayed.is_zero());
-        assert!(Gate::new(account()).pass().now_or_never().is_some(), "others do not wait");
+        assert!(Gate::new(account()).pass(RequestKind::Other).now_or_never().is_some(), "others do not wait");
     }
 }

@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use quorate_cluster_config::{ANONYMOUS, Name, limits::USERS_MAX};
 use quorate_metadata::{Identity, MetadataState};
 
-pub use account::{Account, Totals};
+pub use account::{Account, RequestKind, Totals};
 pub(crate) use account::{Connected, QuotaReached};
 pub use anonymous::anonymous_clients;
 pub(crate) use anonymous::{Anonymous, all_anonymous_clients};

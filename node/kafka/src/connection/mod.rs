@@ -28,7 +28,7 @@ use self::handshake::{Handshake, handshake};
 use crate::{
     log,
     records::produce::{self, ProduceOrder},
-    session::{Session, close_unauthenticated},
+    session::{Session, close_unauthenticated, request_kind},
     wire::{
         EncodedResponse,
         close_reason::CloseReason,
@@ -130,7 +130,7 @@ async fn read(
         {
             drop(sent.await);
         }
-        gate.pass().await;
+        gate.pass(request_kind(prefix.api)).await;
         let active = session.client.activity.begin();
         let frame = frames.read(prefix, &session.memory().0).await?;
         if let Some(member) = session.client.broker.cluster.member() {
@@ -162,6 +162,10 @@ async fn read(
             });
             InFlightRequest { task, abort_on_close, _unsent: Some(unsent), _active: active }
         });
+        if let Some(sent) = last_non_produce.take_if(|_| prefix.api == ApiKey::SaslAuthenticate) {
+            drop(sent.await);
+            session.reauthentication.take_failure().map_or(Ok(()), Err)?;
+        }
     }
 }
 

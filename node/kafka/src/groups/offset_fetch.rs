@@ -225,7 +225,8 @@ fn some(partition_index: i32, offset: Option<&KafkaOffset>) -> OffsetFetchRespon
     OffsetFetchResponsePartition {
         partition_index,
         committed_offset: offset.offset.cast_signed(),
-        committed_leader_epoch: offset.leader_epoch,
+        // No leader has epoch 0, which kafka-go commits. A consumer that validated it would rewind to the start.
+        committed_leader_epoch: if offset.leader_epoch == 0 { -1 } else { offset.leader_epoch },
         metadata: Some(offset.metadata.clone()),
         error_code: ErrorCode::NONE,
     }

@@ -50,8 +50,10 @@ const REREAD_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The first version whose response can include partition leaders and their addresses.
 const LEADER_HINTS_SINCE: i16 = 16;
-/// The first version whose clients all know transaction markers. kafka-python 2.0 uses the one before it.
+/// The first version that kafka-python 2.0 does not use.
 const MARKERS_SINCE: i16 = 5;
+/// The last version of kafka-go's reader.
+const KAFKA_GO_VERSION: i16 = 10;
 
 /// One partition of a fetch.
 struct PartitionFetch {
@@ -77,12 +79,12 @@ pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Fram
     let header = frame.header.clone();
     let (mut request, claim) = frame.decode::<FetchRequest>()?;
     request_limits::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
+    let gaps = if may_deliver_markers(header.version, &request) { Gaps::FilledBehind } else { Gaps::Filled };
     let max_bytes = session.client.account.fetch_bytes_max(usize::try_from(request.max_bytes).unwrap_or(0));
     request.max_bytes = i32::try_from(max_bytes).unwrap_or(i32::MAX);
     let (current, budget) = (session.fetch_session.lock().take(), session.client.fetch_session_budget());
     let mut response = match FetchSession::expand(current, &mut request, header.version, &budget) {
         Ok(mut fetch_session) => {
-            let gaps = if header.version < MARKERS_SINCE { Gaps::FilledBehind } else { Gaps::Filled };
             let mut response = handle(session, member, request, gaps).await;
             fetch_session.iter_mut().for_each(|fetch_session| fetch_session.reduce(&mut response));
             *session.fetch_session.lock() = fetch_session;
@@ -104,16 +106,28 @@ pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Fram
     session.encode(&header, response, records).await
 }
 
+/// Returns true if the request may be from a client that delivers transaction markers as records.
+///
+/// kafka-go's reader fetches one partition, with the same limit for it and for the response. Other clients of these versions
+/// read [`Gaps::FilledBehind`] correctly, too, but Sarama would cross a gap one offset at a time.
+fn may_deliver_markers(version: i16, request: &FetchRequest) -> bool {
+    let mut limits = request.topics.iter().flat_map(|topic| &topic.partitions).map(|of| of.partition_max_bytes);
+    let has_one_limit = limits.next() == Some(request.max_bytes) && limits.next().is_none();
+    version < MARKERS_SINCE || version <= KAFKA_GO_VERSION && has_one_limit
+}
+
 fn add_leader_hints(session: &Session, version: i16, response: &mut FetchResponse) {
     let mut misdirected = Vec::new();
     for topic in &mut response.responses {
         let partitions = topic.partitions.iter_mut();
-        for partition in partitions.filter(|partition| partition.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER) {
+        let codes = [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::FENCED_LEADER_EPOCH];
+        for partition in partitions.filter(|partition| codes.contains(&partition.error_code)) {
             let (index, current_leader) = (partition.partition_index, &mut partition.current_leader);
             misdirected.push(MisdirectedPartition {
                 topic: &topic.topic,
                 topic_id: topic.topic_id,
                 index,
+                is_fenced: partition.error_code == ErrorCode::FENCED_LEADER_EPOCH,
                 current_leader,
             });
         }

@@ -18,11 +18,13 @@ use crate::{
     },
 };
 
-/// A partition in a response that failed with `NOT_LEADER_OR_FOLLOWER`.
+/// A partition in a response that failed with `NOT_LEADER_OR_FOLLOWER` or `FENCED_LEADER_EPOCH`.
 pub(super) struct MisdirectedPartition<'a> {
     pub(super) topic: &'a str,
     pub(super) topic_id: u128,
     pub(super) index: i32,
+    /// True if the client has an old leader epoch. This node may be the right one.
+    pub(super) is_fenced: bool,
     pub(super) current_leader: &'a mut CurrentLeader,
 }
 
@@ -37,10 +39,13 @@ pub(super) fn fill(
     let state = member.metadata.state();
     let found = misdirected.into_iter().filter_map(|requested| {
         let topic = session.names.find(&state, requested.topic, requested.topic_id, ApiKey::Metadata).ok()?.id;
-        Some((PartitionId { topic, index: names::partition(requested.index).ok()? }, requested.current_leader))
+        Some((PartitionId { topic, index: names::partition(requested.index).ok()? }, requested))
     });
     let found: Vec<_> = found.collect();
-    session.misdirected.lock().record(found.iter().map(|(id, _)| *id), Instant::now());
+    session
+        .misdirected
+        .lock()
+        .record(found.iter().filter(|(_, requested)| !requested.is_fenced).map(|(id, _)| *id), Instant::now());
     if !has_hints {
         return Vec::new();
     }
@@ -49,18 +54,21 @@ pub(super) fn fill(
     let partitions = topics.iter().flat_map(|topic| topic.partitions.iter().map(|partition| (topic.id, partition)));
     let leaders: HashMap<PartitionId, CurrentLeader> = partitions
         .filter_map(|(topic, partition)| {
-            // This node has just found that it is not the leader, so a status that says otherwise is stale.
-            let leader = partition.leader.filter(|leader| *leader != member.identity.node)?;
+            let leader = partition.leader?;
             let leader_epoch = i32::try_from(partition.leader_epoch).ok()?;
             let current = CurrentLeader { leader_id: broker(leader)?, leader_epoch };
             Some((PartitionId { topic, index: partition.index }, current))
         })
         .collect();
     let mut addresses = BTreeMap::new();
-    for (id, current_leader) in found {
+    for (id, requested) in found {
         let Some(leader) = leaders.get(&id) else { continue };
         let Some((node, node_id)) = brokers(&nodes).find(|(_, number)| *number == leader.leader_id) else { continue };
-        current_leader.clone_from(leader);
+        // If this node has just found that it is not the leader, a status that says otherwise is stale.
+        if node.id == member.identity.node && !requested.is_fenced {
+            continue;
+        }
+        requested.current_leader.clone_from(leader);
         addresses.entry(node_id).or_insert_with(|| NodeEndpoint {
             node_id,
             host: node.client_address.host().to_owned(),

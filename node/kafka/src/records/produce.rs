@@ -310,6 +310,7 @@ fn add_leader_hints(session: &Session, version: i16, response: &mut ProduceRespo
                 topic: &topic.name,
                 topic_id: topic.topic_id,
                 index,
+                is_fenced: false,
                 current_leader,
             });
         }

@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use quorate_kafka_protocol::{ApiKey, RequestHeader, Response};
 use quorate_node_broker::{
     access::{KAFKA_LEAVE_MAX, Requirement, leave},
+    quotas::RequestKind,
     session::ClientSession,
 };
 use quorate_node_cluster::Member;
@@ -24,6 +25,15 @@ use tokio::time::Instant;
 
 use self::{fetch_session::FetchSession, misdirected::Misdirected, names::Names, reauthentication::Reauthentication};
 use crate::wire::{EncodedResponse, close_reason::CloseReason, memory::ResponseMemory};
+
+/// Returns the kind of an API's requests, which selects the quotas that delay them.
+pub(crate) fn request_kind(api: ApiKey) -> RequestKind {
+    match api {
+        ApiKey::Produce => RequestKind::Write,
+        ApiKey::Fetch => RequestKind::Read,
+        _ => RequestKind::Other,
+    }
+}
 
 /// The state shared by the requests of one connection.
 pub(super) struct Session {
@@ -67,7 +77,7 @@ impl Session {
 
     /// Sets the throttle time of a response.
     pub(super) fn throttled<R: Response>(&self, mut response: R) -> R {
-        let delay = self.client.account.delay();
+        let delay = self.client.account.delay(request_kind(R::API));
         response.throttle(i32::try_from(delay.as_millis()).unwrap_or(i32::MAX));
         response
     }

@@ -19,6 +19,8 @@ use crate::wire::sasl::{self, Login, Progress, SaslError};
 pub(crate) struct Reauthentication {
     login: Mutex<Login>,
     expires: parking_lot::Mutex<Option<Instant>>,
+    /// The reason why an attempt has failed.
+    failure: parking_lot::Mutex<Option<SaslError>>,
 }
 
 impl Reauthentication {
@@ -29,6 +31,11 @@ impl Reauthentication {
     /// Returns true if the deadline for reauthentication has passed.
     pub(crate) fn is_overdue(&self) -> bool {
         self.expires.lock().is_some_and(|at| at <= Instant::now())
+    }
+
+    /// Returns the error of a failed attempt, after whose response the connection closes.
+    pub(crate) fn take_failure(&self) -> Option<SaslError> {
+        self.failure.lock().take()
     }
 }
 
@@ -49,7 +56,13 @@ pub(crate) async fn advance(
 ) -> SaslAuthenticateResponse {
     let outcome =
         session.reauthentication.login.lock().await.advance(&session.client, member, &request.auth_bytes).await;
-    sasl::response(&outcome.and_then(|progress| renew(session, progress)))
+    let outcome = outcome.and_then(|progress| renew(session, progress));
+    let response = sasl::response(&outcome);
+    // A request out of sequence is not an attempt.
+    if response.error_code == ErrorCode::SASL_AUTHENTICATION_FAILED {
+        *session.reauthentication.failure.lock() = outcome.err();
+    }
+    response
 }
 
 fn renew(session: &Session, progress: Progress) -> Result<Progress, SaslError> {
