@@ -6,15 +6,16 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use indicatif::ProgressBar;
 use quorate::Record;
-use quorate_views::{Match, RecordFilter};
+use quorate_views::{Match, NamedFields, RecordFilter, RecordLayout};
 
 use crate::error::{Failure, note, warn};
 use crate::output::count;
 
 pub(crate) const HELP: &str = "\
 --where compares key, header.NAME, timestamp_ms, value, or a part of a JSON value such as value.user.name, value.items[0] or \
-value.\"a.b\", with =, !=, <, <=, > or >=. Numbers are compared exactly, and quoted operands as text. A missing field never \
-matches, not even !=. Values that are not JSON have no parts, and are counted on stderr. --grep '(?i)text' ignores case.";
+value.\"a.b\", with =, !=, <, <=, > or >=. Numbers are compared exactly, and quoted operands as text. =~ and !~ search the \
+field for a regular expression. A missing field never matches, not even != or !~. Values that are not JSON, and fields that no \
+record has, are reported on stderr. --grep also finds text that JSON has escaped, and '(?i)text' ignores case.";
 
 /// The bytes after which the clock is read.
 const CHECK_BYTES: usize = 64 << 10;
@@ -46,10 +47,48 @@ pub(crate) fn warn_of_non_json(records: u64) {
     }
 }
 
+/// Warns of the fields that no record has had, at the latest when it is dropped.
+#[derive(Debug)]
+pub(crate) struct FieldCheck {
+    fields: NamedFields,
+    has_records: bool,
+    follows: bool,
+}
+
+impl FieldCheck {
+    pub(crate) fn new(filter: Option<&RecordFilter>, layout: Option<&RecordLayout>, follows: bool) -> Self {
+        Self { fields: NamedFields::new(filter, layout), has_records: false, follows }
+    }
+
+    pub(crate) fn observe(&mut self, record: &Record) {
+        self.fields.observe(record, None);
+        self.has_records = true;
+    }
+
+    /// Reports after the first records of a read that follows its topic, which Ctrl-C ends without a summary.
+    pub(crate) fn report_if_following(&mut self) {
+        if self.follows && self.has_records {
+            self.report(" so far");
+        }
+    }
+
+    fn report(&mut self, when: &str) {
+        for name in std::mem::take(&mut self.fields).missing() {
+            warn(&format!("no record{when} has the field {name}; check its spelling"));
+        }
+    }
+}
+
+impl Drop for FieldCheck {
+    fn drop(&mut self) {
+        self.report("");
+    }
+}
+
 /// A filter that reports on stderr.
 #[derive(Debug)]
 pub(crate) struct Search {
-    filter: RecordFilter,
+    pub(crate) filter: RecordFilter,
     /// The number of offsets to scan, if it is known.
     pub(crate) total: Option<u64>,
     scanned: u64,

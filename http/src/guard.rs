@@ -39,12 +39,13 @@ const ALLOWED_HEADERS: [&str; 7] = [
     "if-none-match",
     "idempotency-key",
 ];
-const EXPOSED_HEADERS: [&str; 9] = [
+const EXPOSED_HEADERS: [&str; 10] = [
     "etag",
     "link",
     "quorate-complete",
     "quorate-held-back",
     "quorate-misplaced-keys",
+    "quorate-missing-fields",
     "quorate-next",
     "quorate-not-json",
     "quorate-searched-partition",

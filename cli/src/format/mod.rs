@@ -88,6 +88,11 @@ impl RecordFormat {
         Self::Text(pieces.iter().map(replaced).collect())
     }
 
+    /// Returns the selected fields, if there are any.
+    pub(crate) fn layout(&self) -> Option<&RecordLayout> {
+        if let Self::Csv(layout) | Self::JsonFields(layout) = self { Some(layout) } else { None }
+    }
+
     /// Returns the output that precedes the first record.
     pub(crate) fn header(&self) -> String {
         if let Self::Csv(layout) = self { layout.csv_header() } else { String::new() }

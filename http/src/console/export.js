@@ -13,11 +13,12 @@ for (const event of ["pointerdown", "keydown"]) {
   }, { once: true });
 }
 
-/** @param {string | undefined} url @returns {Promise<{ file: Blob, notJson: number }>} */
+/** @param {string | undefined} url @returns {Promise<{ file: Blob, notJson: number, missing: string }>} */
 async function download(url) {
   // With a byte-order mark, spreadsheets read the file as UTF-8.
   const parts = [new Blob(["\ufeff"])];
   let notJson = 0;
+  let missing = "";
   for (let bytes = 0, failures = 0; url; ) {
     const response = await fetch(url);
     failures = [429, 503].includes(response.status) ? failures + 1 : 0;
@@ -31,10 +32,11 @@ async function download(url) {
     bytes += parts[parts.length - 1].size;
     if (bytes > BYTES_MAX) throw new Error("the file exceeds 512 MiB; narrow the search, or use quorate consume --format csv");
     notJson += Number(response.headers.get("quorate-not-json"));
+    missing = decodeURIComponent(response.headers.get("quorate-missing-fields") ?? "");
     status.textContent = `Page ${parts.length - 1}, ${Math.ceil(bytes / 1024)} KiB so far.`;
     url = response.headers.get("link")?.match(/<(.*)>/)?.[1];
   }
-  return { file: new Blob(parts, { type: "text/csv" }), notJson };
+  return { file: new Blob(parts, { type: "text/csv" }), notJson, missing };
 }
 
 link?.addEventListener("click", async (event) => {
@@ -42,11 +44,12 @@ link?.addEventListener("click", async (event) => {
   if (link.ariaBusy === "true") return;
   link.ariaBusy = "true";
   try {
-    const { file, notJson } = await download(link.href);
+    const { file, notJson, missing } = await download(link.href);
     const href = URL.createObjectURL(file);
     Object.assign(document.createElement("a"), { href, download: link.dataset.file }).click();
     setTimeout(() => URL.revokeObjectURL(href), 60_000);
     status.textContent = `The download is complete.${notJson > 0 ? ` Values that are not JSON: ${notJson}.` : ""}`;
+    if (missing) status.textContent += ` No record has these fields: ${missing}.`;
   } catch (error) {
     status.textContent = `Nothing was saved: ${error.message}`;
   }

@@ -93,6 +93,7 @@ impl ReadOptions {
 ///
 /// With `grep`, `where`, `until`, `fields`, `format` or `json_values`, the request is a search. It scans for about a second, so a page
 /// may be empty. Follow `Link` until `Quorate-Complete` is `true`. `Quorate-Not-Json` counts the values that `where` could not parse.
+/// `Quorate-Missing-Fields` lists the named fields that no record has had so far.
 #[utoipa::path(
     get,
     path = "/v1/topics/{topic}/records",
@@ -102,7 +103,7 @@ impl ReadOptions {
         ("partition" = Option<u32>, Query, description = "The partition. Default: all"),
         ("from" = Option<String>, Query, description = "`first` (default), `last`, an offset, `-20` for the last 20 records, a time such as `@-1h`, `2026-01-31` or `2026-01-31T12:00` (UTC unless it has an offset), or the `Quorate-Next` cursor of an earlier response"),
         ("by" = Option<String>, Query, description = "The time to which `from` refers: `arrival` (default), when the leader received a record, or `timestamp`, the record's own"),
-        ("limit" = Option<u32>, Query, description = "The maximum number of records, between 1 and 10000. Default: 100, or unlimited with `follow`"),
+        ("limit" = Option<u32>, Query, description = "The maximum number of records, between 1 and 10000. Default: 100, 10000 in a search, or unlimited with `follow`"),
         ("wait" = Option<String>, Query, description = "The maximum time to wait for the first record, such as `30s`"),
         ("follow" = Option<bool>, Query, description = "Stream new records as they arrive"),
         ("uncommitted" = Option<bool>, Query, description = "Also return the records of open and aborted transactions"),

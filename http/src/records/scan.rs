@@ -8,7 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use quorate::{Error, PartitionIndex, Record};
-use quorate_views::{Match, RecordFilter, RecordView};
+use quorate_views::{Match, NamedFields, RecordFilter, RecordView};
 
 use super::{
     cursor::Cursor,
@@ -19,6 +19,8 @@ use crate::{Shared, problem::Problem};
 
 /// The time after which a page ends. The node's rate limit for searches bounds the bytes that it reads meanwhile.
 const SCAN_TIME: Duration = Duration::from_secs(1);
+/// The longest search of one record.
+const RECORD_TIME: Duration = Duration::from_secs(1);
 pub(super) const READ_BYTES: usize = 1 << 20;
 /// The size after which a page takes no further row, and the size of the largest row.
 const PAGE_BYTES_MAX: usize = 8 << 20;
@@ -32,6 +34,8 @@ pub(super) struct Selection {
     pub(super) topic: String,
     pub(super) filter: RecordFilter,
     pub(super) write: WriteRow,
+    /// The fields that earlier pages have found.
+    pub(super) fields: NamedFields,
 }
 
 /// The matches of one page.
@@ -42,6 +46,8 @@ pub(crate) struct Matches {
     pub(crate) rows: usize,
     pub(crate) scanned: u64,
     pub(crate) not_json: u64,
+    /// The fields that this page and the earlier ones have found.
+    pub(crate) fields: NamedFields,
     bytes: usize,
 }
 
@@ -53,7 +59,9 @@ pub(super) async fn scan(
     (next, ends): (&mut Cursor, &Cursor),
     rows_max: usize,
 ) -> Result<Result<Matches, Gap>, Problem> {
-    let (selection, deadline, mut page) = (Arc::new(selection), Instant::now() + SCAN_TIME, Matches::default());
+    let mut page = Matches { fields: selection.fields.clone(), ..Matches::default() };
+    let selection = Arc::new(selection);
+    let deadline = Instant::now() + SCAN_TIME;
     let with_short_timeout = fetch.budget.with_short_timeout();
     for partition in ends.partitions() {
         while let Some((from, end)) = next.get(partition).zip(ends.get(partition)).filter(|(from, end)| from < end) {
@@ -74,6 +82,8 @@ pub(super) async fn scan(
                 count: 0,
                 scanned: 0,
                 not_json: 0,
+                fields: page.fields.clone(),
+                too_slow_at: None,
             };
             let budget = if page.parts.is_empty() { fetch.budget } else { &with_short_timeout };
             let fetched = match (Fetch { budget, partition, from, ..fetch }).run(rows, 2 * READ_BYTES).await {
@@ -89,16 +99,21 @@ pub(super) async fn scan(
                 Err(FetchError::Client(error)) => return Err(error.into()),
                 Err(FetchError::Problem(problem)) => return Err(problem),
             };
-            let Rows { offsets, mut text, count, scanned, not_json, .. } = fetched.decoded.sink;
+            let Rows { offsets, mut text, count, scanned, not_json, fields, too_slow_at, .. } = fetched.decoded.sink;
             let reached = match fetched.decoded.is_complete {
                 true if fetch.key.is_some() && fetched.next_offset >= fetched.end_offset => end,
                 true => fetched.next_offset.min(end),
                 false => offsets.start,
             };
             if reached <= from {
-                let detail = format!(
-                    "the match at or after offset {from} of partition {partition} exceeds {ROW_BYTES_MAX} bytes as text: select fewer fields"
-                );
+                let detail = match too_slow_at {
+                    Some(offset) => format!(
+                        "the filter takes too long for the record at offset {offset} of partition {partition}: simplify it, or use quorate consume, which has no time limit"
+                    ),
+                    None => format!(
+                        "the match at or after offset {from} of partition {partition} exceeds {ROW_BYTES_MAX} bytes as text: select fewer fields"
+                    ),
+                };
                 return if fetched.decoded.is_complete || fetch.timeout.is_some() {
                     Ok(Ok(page))
                 } else {
@@ -106,6 +121,7 @@ pub(super) async fn scan(
                 };
             }
             next.set(partition, reached);
+            page.fields = fields;
             (page.rows, page.bytes) = (page.rows + count, page.bytes + text.len());
             (page.scanned, page.not_json) = (page.scanned + scanned, page.not_json + not_json);
             text.shrink_to_fit();
@@ -130,6 +146,9 @@ struct Rows {
     count: usize,
     scanned: u64,
     not_json: u64,
+    fields: NamedFields,
+    /// The offset of the record for which the filter has run out of time.
+    too_slow_at: Option<u64>,
 }
 
 impl Sink for Rows {
@@ -140,8 +159,13 @@ impl Sink for Rows {
             self.offsets.start = self.offsets.end;
             return Added::Last;
         }
-        let Selection { topic, filter, write } = &*self.selection;
-        let found = filter.check(&record);
+        let Selection { topic, filter, write, .. } = &*self.selection;
+        let found = filter.check_within(&record, RECORD_TIME);
+        if found == Match::TooSlow {
+            self.too_slow_at = Some(offset);
+            return Added::Last;
+        }
+        self.fields.observe(&record, Some(RECORD_TIME));
         if found == Match::Yes {
             let (view, mut size) = (RecordView { topic, partition: self.partition, offset, record: &record }, Size(0));
             if write(&view, &mut size).is_err() {

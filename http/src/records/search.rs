@@ -2,20 +2,23 @@
 
 use axum::{
     http::{HeaderMap, Uri, header},
-    response::{IntoResponse, Response},
+    response::Response,
 };
 use bytes::Bytes;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use quorate::{Isolation, TimeKind, TopicInfo, partition_of_key};
-use quorate_views::{RecordFilter, RecordLayout};
+use quorate_views::{NamedFields, RecordFilter, RecordLayout};
 
 use super::{
     cursor::Cursor,
     fetch::Fetch,
     get::ReadOptions,
+    keys,
     page::RECORDS_MAX,
     position::{self, Position},
     scan::{Matches, READ_BYTES, Selection, WriteRow, scan},
     stream::{limited, send_all},
+    tags::Tags,
 };
 use crate::{
     Shared,
@@ -26,7 +29,9 @@ use crate::{
 
 const TRANSACTION_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 /// The parameters that make a read a search.
-pub(crate) const PARAMETERS: [&str; 6] = ["grep", "where", "until", "fields", "format", "json_values"];
+pub(crate) const PARAMETERS: [&str; 7] = ["grep", "where", "until", "fields", "format", "json_values", "found"];
+/// The characters that are encoded in the names of a header's list, besides those that are not ASCII.
+const IN_LIST: &AsciiSet = &CONTROLS.add(b',').add(b'%');
 
 #[derive(utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -34,7 +39,7 @@ pub(crate) const PARAMETERS: [&str; 6] = ["grep", "where", "until", "fields", "f
 pub(super) struct Parameters {
     /// A regular expression that the value must match
     grep: Option<String>,
-    /// A condition such as `value.user.name=alice`, on `key`, `header.NAME`, `timestamp_ms`, `value` or a part of it
+    /// A condition such as `value.user.name=alice`, on `key`, `header.NAME`, `timestamp_ms`, `value` or a part of it. `=~` and `!~` take a regular expression
     r#where: Option<Vec<String>>,
     /// The position before which the search ends, in the notation of `from`. Default: `last`
     until: Option<String>,
@@ -44,6 +49,8 @@ pub(super) struct Parameters {
     format: Option<String>,
     /// Return values that are JSON objects, arrays, numbers or booleans as such, not as strings
     json_values: Option<bool>,
+    /// The named fields that earlier pages have found. `Link` sets it
+    found: Option<String>,
 }
 
 /// One page of a search.
@@ -52,7 +59,7 @@ pub(crate) struct SearchPage {
     /// The number of offsets that are left to scan.
     pub(crate) left: u64,
     pub(crate) next_url: String,
-    cursor: String,
+    cursor: Cursor,
 }
 
 pub(crate) async fn search(
@@ -88,7 +95,7 @@ pub(crate) async fn search(
         until = Position::Last;
     }
     let conditions = [query.texts("where")?, window.iter().map(String::as_str).collect()].concat();
-    let filter = RecordFilter::new(query.text("grep")?, &conditions).map_err(Problem::malformed)?;
+    let conditions = Vec::from_iter(conditions.into_iter().map(str::to_owned));
 
     let only = key.map(|key| partition_of_key(key, topic.config.partitions)).or(partition);
     let budget = &caller.read_bytes;
@@ -99,20 +106,32 @@ pub(crate) async fn search(
         _ => partitions.clone(),
     };
     let mut next = position::resolve(budget, client, topic, &partitions, from, isolation).await?;
-    let _turn = shared.searches.turn().await?;
+    let turn = shared.searches.turn().await?;
+    // A large regular expression takes long to compile. That keeps the turn, also if the client disconnects.
+    let regex = query.text("grep")?.map(str::to_owned);
+    let compiled = tokio::task::spawn_blocking(move || (RecordFilter::new(regex.as_deref(), &conditions), turn)).await;
+    let (filter, _turn) = compiled.map_err(|error| Problem::internal(error.to_string()))?;
+    let filter = filter.map_err(Problem::malformed)?;
+    let layout = RecordLayout::new(query.text("fields")?, false).map_err(Problem::malformed)?;
+    let mut fields = NamedFields::new(Some(&filter), Some(&layout));
+    fields.resume(query.text("found")?.unwrap_or_default());
+    let found_before = fields.progress();
     let ends = ends(caller, topic, &partitions, until, isolation).await?;
-    let url = |cursor: &str| {
-        let is_kept = |given: &&str| !matches!(given.split('=').next(), Some("" | "from" | "until"));
+    let url = |cursor: &str, found: &str| {
+        let is_kept = |given: &&str| !matches!(given.split('=').next(), Some("" | "from" | "until" | "found"));
         let kept: String =
             uri.query().unwrap_or_default().split('&').filter(is_kept).map(|given| format!("&{given}")).collect();
         let window: String = window.iter().map(|condition| format!("&where={condition}")).collect();
-        format!("{}?from={cursor}&until={ends}{kept}{window}", uri.path()).replace('<', "%3C").replace('>', "%3E")
+        let found = if found.is_empty() { String::new() } else { format!("&found={found}") };
+        format!("{}?from={cursor}&until={ends}{kept}{window}{found}", uri.path())
+            .replace('<', "%3C")
+            .replace('>', "%3E")
     };
     let fetch =
         Fetch { budget, client, topic, partition: 0, from: 0, isolation, key, bytes: READ_BYTES, timeout: None };
-    let selection = Selection { topic: topic.name.to_string(), filter, write };
+    let selection = Selection { topic: topic.name.to_string(), filter, write, fields };
     let matches = scan(shared, fetch, selection, (&mut next, &ends), limit.unwrap_or(rows_default)).await?;
-    let matches = matches.map_err(|gap| gap.problem(next.clone(), url))?;
+    let matches = matches.map_err(|gap| gap.problem(next.clone(), |cursor| url(cursor, &found_before)))?;
     let left_in = |index: &u32| ends.get(*index)?.checked_sub(next.get(*index)?).filter(|left| *left > 0);
     let (left, current) =
         (partitions.iter().filter_map(left_in).sum(), partitions.iter().find(|index| left_in(index).is_some()));
@@ -121,8 +140,8 @@ pub(crate) async fn search(
         partitions.iter().filter(|index| given.contains(index) || current.is_none_or(|current| *index <= current));
     let mut cursor: Cursor = kept.filter_map(|index| Some((*index, next.get(*index)?))).collect();
     (cursor.topic, cursor.history) = (next.topic, next.history);
-    let cursor = cursor.to_string();
-    Ok(SearchPage { matches, left, next_url: url(&cursor), cursor })
+    let next_url = url(&cursor.to_string(), &matches.fields.progress());
+    Ok(SearchPage { matches, left, next_url, cursor })
 }
 
 /// Resolves the end of a search to existing offsets. Waits for a transaction that holds back acknowledged records before it.
@@ -169,8 +188,23 @@ pub(super) async fn respond(
         ),
         Some(_) => return Err(Problem::malformed("format must be json, or csv without json_values")),
     };
+    let is_filtered = ["grep", "where"].iter().any(|name| query.bytes(name).is_some())
+        || query.text("by")? == Some("timestamp") && query.bytes("until").is_some();
+    // As in a plain read, only a client that has seen the key's history gets a tag with which it could append.
+    let (tags, last_offset) = match key.filter(|_| !is_filtered) {
+        Some(key) => {
+            let tags = Tags::of_key(&caller.client, topic, key).await?;
+            let version = keys::version(&caller.client, topic, key).await?;
+            (tags, version.last_offset.filter(|_| version.is_indexed))
+        }
+        None => (Tags::default(), None),
+    };
     let SearchPage { matches, left, next_url, cursor } =
         search(shared, caller, topic, key, (uri, query), (write, RECORDS_MAX)).await?;
+    let reached = key.and_then(|key| cursor.get(partition_of_key(key, topic.config.partitions)));
+    let tag = keys::entity_tag(last_offset.filter(|last| Some(*last) < reached));
+    let missing = Vec::from_iter(matches.fields.missing().map(|name| utf8_percent_encode(name, IN_LIST).to_string()));
+    let missing = (!missing.is_empty()).then(|| [("quorate-missing-fields", missing.join(", "))]);
     let file = format!("attachment; filename=\"{}{}.csv\"", topic.name.topic, if left > 0 { "-partial" } else { "" });
     let attachment = head.is_some().then_some([(header::CONTENT_DISPOSITION, file)]);
     let parts: Vec<Bytes> = head.map(Bytes::from).into_iter().chain(matches.parts).collect();
@@ -183,10 +217,9 @@ pub(super) async fn respond(
         ("quorate-not-json", matches.not_json.to_string()),
     ];
     let pieces = parts.into_iter().flat_map(super::encode::Line::Encoded).collect::<Vec<_>>().into_iter();
-    let mut response =
-        (headers, attachment, limited(size, |client| async move { _ = send_all(&client, pieces).await }))
-            .into_response();
-    insert_next(response.headers_mut(), Some(&cursor), &next_url);
+    let body = limited(size, |client| async move { _ = send_all(&client, pieces).await });
+    let mut response = tags.issue((headers, attachment, missing, tag, body));
+    insert_next(response.headers_mut(), Some(&cursor.to_string()), &next_url);
     if left == 0 {
         response.headers_mut().remove(header::LINK);
     }

@@ -115,3 +115,29 @@ async fn the_append_permission_reveals_no_record() {
         assert_eq!(api.get(&format!("/v1/topics/logs/{path}")).await.status, 403, "{path}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_field_that_no_page_has_found_is_named() {
+    let api = start().await;
+    let mut url = format!("{RECORDS}?fields=value.n,value.t%C3%A9xt&limit=1");
+    let last = loop {
+        let page = api.get(&url).await;
+        if page.header("quorate-complete") == "true" {
+            break page;
+        }
+        url = page.header("link")[1..].split_once('>').unwrap().0.to_owned();
+    };
+    assert_eq!(last.header("quorate-missing-fields"), "value.t%C3%A9xt");
+    let page = api.get("/console/topics/logs/filter?where=value.m%3E3").await;
+    assert!(page.text().contains("No record has the field value.m."), "{}", page.text());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_whole_history_of_a_key_has_its_tag() {
+    let api = start().await;
+    let tag = async |query| api.get(&format!("/v1/topics/logs/keys/k0/records{query}")).await.header("etag").to_owned();
+    let version = tag("").await;
+    assert!(!version.is_empty());
+    assert_eq!([tag("?json_values").await, tag("?format=csv").await], [version.as_str(); 2]);
+    assert_eq!([tag("?json_values&limit=1").await, tag("?where=value.n=9").await], [""; 2]);
+}

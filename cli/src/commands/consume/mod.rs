@@ -156,7 +156,7 @@ pub(crate) async fn run(context: &Context, mut args: ConsumeArgs) -> Result<(), 
         }
         let records = key::open(context, &client, &info, key.into_vec(), (args.from, args.until, by)).await?;
         let mut writer = RecordWriter::new(topic.to_string(), format, args.null.as_deref(), args.count)?;
-        writer.search = search;
+        writer.select(search, args.follow);
         let written = unless_closed(key::print(records, &mut writer, args.follow)).await;
         return writer.flush().and(written);
     }
@@ -189,7 +189,8 @@ pub(crate) async fn run(context: &Context, mut args: ConsumeArgs) -> Result<(), 
     let waits = args.until.is_none() && waits_at_end;
     let serve_from = if args.any_replica { ServeFrom::AnyReplica } else { ServeFrom::Leader };
     let mut writer = RecordWriter::new(topic.to_string(), format, args.null.as_deref(), args.count)?;
-    (writer.skips_unreadable, writer.search) = (args.skip_unreadable, search);
+    writer.skips_unreadable = args.skip_unreadable;
+    writer.select(search, args.follow);
     if let Some(group) = &args.group {
         let read = GroupRead {
             group,

@@ -7,7 +7,7 @@ use quorate_views::RecordView;
 
 use crate::error::{Failure, warn};
 use crate::format::RecordFormat;
-use crate::search::Search;
+use crate::search::{FieldCheck, Search};
 
 const BUFFER_BYTES: usize = 256 * 1024;
 /// The text for the value of a tombstone on a terminal, and among the changes of a table.
@@ -28,6 +28,7 @@ pub(crate) struct RecordWriter {
     pub(super) skips_unreadable: bool,
     pub(super) search: Option<Search>,
     out: BufWriter<StdoutLock<'static>>,
+    fields: FieldCheck,
 }
 
 impl RecordWriter {
@@ -43,7 +44,24 @@ impl RecordWriter {
         let mut out = BufWriter::with_capacity(BUFFER_BYTES, out);
         out.write_all(format.header().as_bytes()).map_err(Failure::Output)?;
         let tombstone_format = format.with_null(null.unwrap_or(if is_terminal { NULL } else { "" }));
-        Ok(Self { topic, format, tombstone_format, wanted, is_terminal, skips_unreadable: false, search: None, out })
+        let fields = FieldCheck::new(None, format.layout(), false);
+        Ok(Self {
+            topic,
+            format,
+            tombstone_format,
+            wanted,
+            is_terminal,
+            skips_unreadable: false,
+            search: None,
+            out,
+            fields,
+        })
+    }
+
+    /// Writes only the records that a search selects, if there is one.
+    pub(super) fn select(&mut self, search: Option<Search>, follows: bool) {
+        self.fields = FieldCheck::new(search.as_ref().map(|search| &search.filter), self.format.layout(), follows);
+        self.search = search;
     }
 
     /// Whether all wanted records are written.
@@ -53,6 +71,7 @@ impl RecordWriter {
 
     pub(crate) fn write(&mut self, consumed: &ConsumedRecord) -> Result<(), Failure> {
         let ConsumedRecord { partition, offset, ref record, .. } = *consumed;
+        self.fields.observe(record);
         if let Some(search) = &mut self.search {
             if search.is_due() {
                 self.out.flush().map_err(Failure::Output)?;
@@ -87,6 +106,7 @@ impl RecordWriter {
     }
 
     pub(crate) fn flush(&mut self) -> Result<(), Failure> {
+        self.fields.report_if_following();
         self.out.flush().map_err(Failure::Output)
     }
 }

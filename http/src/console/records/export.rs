@@ -60,7 +60,7 @@ pub(super) async fn show(
             label {
                 span { "Conditions, one per line" }
                 textarea.short name="where" placeholder="value.user.name=alice" spellcheck="false" { (fields.get("where")) }
-                small { "Compare key, header.NAME or value.FIELD with =, !=, < or >." }
+                small { "Compare key, header.NAME or value.FIELD with =, !=, < or >, or search it with =~ and a regular expression." }
             }
             @for (name, label, example) in INPUTS {
                 label { span { (label) } input name=(name) value=[fields.raw(name)] placeholder=(example) autocomplete="off" spellcheck="false"; }
@@ -117,6 +117,9 @@ async fn find(shared: &Shared, caller: &Caller, name: &TopicName, fields: &Field
             p #scanned role="status" {
                 "On this page, " (count(page.matches.scanned, "record")) " scanned and " strong { (number(page.matches.rows as u64)) " found" } ". "
                 @if not_json > 0 { "Not JSON so far: " (count(not_json, "value")) ". " }
+                @for name in page.matches.fields.missing() {
+                    strong { "No record " @if page.left > 0 { "so far " } "has the field " (text(name)) "." } " "
+                }
                 @if page.left == 0 { "The search is complete." } @else { "Up to " (count(page.left, "record")) " left." }
             }
             nav.row aria-label="More records" {

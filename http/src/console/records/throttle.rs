@@ -1,9 +1,10 @@
 //! Rate and concurrency limits for searches, so that consumers take priority.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::problem::Problem;
 
@@ -19,19 +20,19 @@ const SEARCHES_MAX: usize = 2;
 pub(crate) struct Throttle {
     /// The time at which the bytes read so far are within the rate limit.
     free_at: Mutex<Instant>,
-    turns: Semaphore,
+    turns: Arc<Semaphore>,
 }
 
 impl Default for Throttle {
     fn default() -> Self {
-        Self { free_at: Mutex::new(Instant::now()), turns: Semaphore::new(SEARCHES_MAX) }
+        Self { free_at: Mutex::new(Instant::now()), turns: Arc::new(Semaphore::new(SEARCHES_MAX)) }
     }
 }
 
 impl Throttle {
     /// Waits for a search slot.
-    pub(crate) async fn turn(&self) -> Result<SemaphorePermit<'_>, Problem> {
-        let turn = tokio::time::timeout(TURN_TIME, self.turns.acquire()).await.ok().and_then(Result::ok);
+    pub(crate) async fn turn(&self) -> Result<OwnedSemaphorePermit, Problem> {
+        let turn = tokio::time::timeout(TURN_TIME, self.turns.clone().acquire_owned()).await.ok().and_then(Result::ok);
         turn.ok_or_else(|| {
             Problem::overloaded("this node is busy with other searches: try again, or search on another node")
         })

@@ -19,6 +19,8 @@ pub(super) enum Field {
 
 /// The characters that follow a field in a list or a condition.
 const ENDS: [char; 5] = [',', '=', '!', '<', '>'];
+/// The maximum number of names in a field. A value is read once for each.
+const DEPTH_MAX: usize = 32;
 
 impl Field {
     /// Parses the field at the start of the text, and also returns the rest.
@@ -53,6 +55,9 @@ impl Field {
             ("value", true) => Self::Value,
             ("headers", true) => Self::Headers,
             ("header" | "headers", false) => Self::Header(names.join(".")),
+            ("value", false) if names.len() > DEPTH_MAX => {
+                return Err(format!("a field can be at most {DEPTH_MAX} levels deep; use a regular expression"));
+            }
             ("value", false) => Self::Member(names),
             _ => {
                 let name = text[..text.len() - rest.len()].trim();

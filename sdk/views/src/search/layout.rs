@@ -50,6 +50,10 @@ impl RecordLayout {
         self.fields.iter().map(|(name, _)| name.as_str())
     }
 
+    pub(super) fn fields(&self) -> impl Iterator<Item = (&str, &Field)> {
+        self.fields.iter().map(|(name, field)| (name.as_str(), field))
+    }
+
     /// The fields of a record as text, or `None` where they are missing.
     pub fn cells<'a>(&'a self, view: &'a RecordView<'a>) -> impl Iterator<Item = Option<Cow<'a, [u8]>>> {
         self.fields.iter().map(|(_, field)| match content(field, view) {

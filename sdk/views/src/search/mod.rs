@@ -1,11 +1,15 @@
 //! Selection of records and of their fields, for `consume`, `pipe`, HTTP and the console.
 
+mod condition;
 mod csv;
+mod escapes;
 mod field;
 mod filter;
 mod json;
 mod layout;
+mod missing;
 mod number;
+mod pattern;
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests;
@@ -13,6 +17,7 @@ mod tests;
 pub use filter::{Match, RecordFilter};
 pub use json::quote_json_value;
 pub use layout::{RecordLayout, write_headers};
+pub use missing::NamedFields;
 
 /// The maximum size of a regular expression, a condition or a list of fields.
 const TEXT_BYTES_MAX: usize = 1_024;

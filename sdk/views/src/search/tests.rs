@@ -1,5 +1,7 @@
 //! Tests of filters and layouts.
 
+use std::time::Duration;
+
 use quorate::Record;
 
 use super::*;
@@ -35,7 +37,7 @@ fn all_parts_must_match_and_a_value_that_is_not_json_is_reported() {
     let filter = RecordFilter::new(Some("(?i)A|^7$"), &["value.a!=2", "value.a<9"]).unwrap();
     let check = |value: &'static [u8]| filter.check(&Record::new(value, 0));
     assert_eq!(check(br#"{"a":2,"a":1}"#), Match::Yes);
-    assert_eq!([check(br#"{"a":9}"#), check(br#"{"\u0061":1}"#), check(b"7")], [Match::No; 3]);
+    assert_eq!([check(br#"{"a":9}"#), check(br#"{"b":1}"#), check(b"7")], [Match::No; 3]);
     assert_eq!([check(b"a"), check(br#"{"a":1"#), check(br#"{"a":1} x"#), check(b"\xffa")], [Match::NotJson; 4]);
 }
 
@@ -61,6 +63,9 @@ fn invalid_and_oversized_filters_are_rejected_in_one_line() {
         (condition("value..a=\n"), "name is missing"),
         (condition("timestamp>2026-01-01"), "milliseconds"),
         (RecordFilter::new(None, &["key=a"; 33]).unwrap_err(), "at most 32"),
+        (condition("key=~a("), "unclosed group"),
+        (RecordFilter::new(None, &[format!("value{}=1", ".a".repeat(33))]).unwrap_err(), "32 levels"),
+        (RecordFilter::new(Some("a{600}"), &["key=~a{600}"]).unwrap_err(), "too large"),
         (regex("a("), "unclosed group"),
         (regex("(a{100}){100}"), "too large"),
         (regex(&"a".repeat(2_000)), "exceeds"),
@@ -95,4 +100,73 @@ fn json_values_are_read_back_as_they_were() {
         let view = RecordView { topic: "t", partition: 1, offset: 2, record: &record };
         assert_eq!(written(&RecordLayout::default(), &record)[0].trim(), serde_json::to_string(&view).unwrap());
     }
+}
+
+#[test]
+fn text_is_found_however_it_is_escaped() {
+    let value = r#"host: {"a":"M\u00fcller \/x R\u0026D \ud83d\ude00 \"q\"","inner":"{\"b\":\"Ren\\u00e9\"}","c":"\ud83d \u12"}"#;
+    let check =
+        |regex, value: &'static str| RecordFilter::new(Some(regex), &[""; 0]).unwrap().check(&Record::new(value, 0));
+    for regex in ["Müller", "(?i)MÜLLER /x", "R&D 😀", "\"q\"", "René", r"M\\u00fc", r"M\u00fcller", r"\\u12"] {
+        assert_eq!(check(regex, value), Match::Yes, "{regex}");
+    }
+    assert_eq!([check("Muller", value), check("^ew", r"C:\new"), check("^ew", r#""C:\\new""#)], [Match::No; 3]);
+}
+
+#[test]
+fn a_string_that_is_copied_from_a_record_is_an_operand() {
+    for string in [r#""M\u00fcller""#, r#""\/a""#, r#""C:\\new""#, r#""say \"a\" or key=1""#, r#""\ud83d\ude00""#] {
+        let record = Record::new(format!("{{\"a\":{string}}}"), 0);
+        let check = |operator| RecordFilter::new(None, &[format!("value.a{operator}{string}")]).unwrap().check(&record);
+        assert_eq!([check("="), check("!=")], [Match::Yes, Match::No], "{string}");
+    }
+    let literal = RecordFilter::new(None, &[r"value.a=C:\new"]).unwrap();
+    assert_eq!(literal.check(&Record::new(r#"{"a":"C:\\new"}"#, 0)), Match::Yes);
+}
+
+#[test]
+fn a_regular_expression_applies_to_one_field() {
+    let check = |condition| RecordFilter::new(None, &[condition]).unwrap().check(&record());
+    for condition in ["value.user.name=~^Zoë$", "value.user =~ 'ë'", "key!~^7", "header.x.host=~b 1", "value.id=~891$"]
+    {
+        assert_eq!(check(condition), Match::Yes, "{condition}");
+    }
+    for condition in ["value.user.name=~price", "key!~7$", "value.missing!~a"] {
+        assert_eq!(check(condition), Match::No, "{condition}");
+    }
+}
+
+#[test]
+fn a_time_limit_ends_only_the_search_of_a_large_record() {
+    let check = |regex, value: &str, limit| {
+        RecordFilter::new(Some(regex), &[""; 0]).unwrap().check_within(&Record::new(value.to_owned(), 0), limit)
+    };
+    let address = r"[\w.]{1,64}@[\w.]{1,255}$";
+    let text = "word ".repeat(20_000);
+    assert_eq!(check(address, "a@b", Duration::ZERO), Match::Yes);
+    assert_eq!(check(address, &text, Duration::ZERO), Match::TooSlow);
+    assert_eq!(check(address, &text, Duration::MAX), Match::No);
+    let hour = Duration::from_secs(3_600);
+    assert_eq!([check(address, &text, hour), check(address, &format!("{text}é@b"), hour)], [Match::No, Match::Yes]);
+    let long = format!("é {}", text.repeat(5));
+    let word = r"\bé[a-z]{1,300}\b";
+    assert_eq!(
+        [check(word, &format!("{long}aéb"), hour), check(word, &format!("{long}éb"), hour)],
+        [Match::No, Match::Yes]
+    );
+}
+
+#[test]
+fn fields_that_no_record_has_are_named() {
+    let filter = RecordFilter::new(None, &["key=a", "value.usr.name=a", "value.none=1"]).unwrap();
+    let layout = RecordLayout::new(Some("offset,header.y,value.usr.name"), false).unwrap();
+    let new = || NamedFields::new(Some(&filter), Some(&layout));
+    let mut first_page = new();
+    assert_eq!(first_page.missing().count(), 0);
+    first_page.observe(&record(), None);
+    assert_eq!(Vec::from_iter(first_page.missing()), ["value.usr.name", "header.y"]);
+    let mut second_page = new();
+    second_page.resume(&first_page.progress());
+    second_page.observe(&Record::new("text", 0).with_header("y", ""), None);
+    assert_eq!(Vec::from_iter(second_page.missing()), ["value.usr.name"]);
 }
