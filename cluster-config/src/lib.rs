@@ -67,6 +67,7 @@ pub use node::{
 };
 pub use node_key::NodeKey;
 pub use resources::Resources;
+pub use text::duration::format_period;
 pub use timeline::{Timeline, Version};
 pub use topic::TopicConfig;
 pub use topic_name::{DEFAULT_STREAM, SYSTEM_STREAM, TopicName, TopicNameError};

@@ -5,9 +5,22 @@ use std::time::Duration;
 
 use serde::{Deserializer, Serializer, de};
 
+const DAY_SECONDS: u64 = 86_400;
+
 /// Writes a duration without loss: `200ms`, `1s 500ms`.
 pub(crate) fn format(duration: Duration) -> String {
     humantime::format_duration(duration).to_string()
+}
+
+/// Writes a duration that a user may have given in days, such as a retention time. A month would have 30.44 of them.
+#[must_use]
+pub fn format_period(duration: Duration) -> String {
+    let days = duration.as_secs() / DAY_SECONDS;
+    if days >= 28 && duration == Duration::from_secs(days * DAY_SECONDS) {
+        format!("{days}days")
+    } else {
+        format(duration)
+    }
 }
 
 pub(crate) fn serialize<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
@@ -53,6 +66,13 @@ mod tests {
             assert_eq!(read(&format(duration)).unwrap(), duration);
         }
         assert_eq!(format(Duration::from_millis(200)), "200ms");
+    }
+
+    #[test]
+    fn whole_days_stay_days() {
+        for text in ["365days", "30days", "7days", "1year", "1h 30m"] {
+            assert_eq!(format_period(read(text).unwrap()), text);
+        }
     }
 
     #[test]

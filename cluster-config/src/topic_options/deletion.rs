@@ -37,7 +37,7 @@ impl TopicOptions {
     /// Says which records a topic with these options and `config` deletes, and when.
     #[must_use]
     pub fn describe_deletion(&self, topic: &TopicName, config: &TopicConfig) -> String {
-        let time = config.retention_time.map(|time| format!("records after {}", duration::format(time)));
+        let time = config.retention_time.map(|time| format!("records after {}", duration::format_period(time)));
         let size = config
             .retention_bytes
             .map(|bytes| format!("the oldest records beyond {} per partition", size::format(bytes)));
@@ -46,10 +46,10 @@ impl TopicOptions {
             let age = if policy.min_lag.is_zero() {
                 String::new()
             } else {
-                format!(" after {}", duration::format(policy.min_lag))
+                format!(" after {}", duration::format_period(policy.min_lag))
             };
             deleted.push(format!("all but the last record of each key{age}"));
-            deleted.push(format!("tombstones {} after that", duration::format(policy.delete_retention)));
+            deleted.push(format!("tombstones {} after that", duration::format_period(policy.delete_retention)));
         }
         match deleted.split_last() {
             None => format!("topic {topic} keeps all records"),

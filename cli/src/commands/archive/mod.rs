@@ -159,11 +159,7 @@ pub(crate) async fn enable(
 }
 
 fn lasting(ms: u64) -> String {
-    // Otherwise a month would have 30.44 days.
-    match ms / DAY_MS {
-        days @ 28.. if ms.is_multiple_of(DAY_MS) => format!("{days}days"),
-        _ => humantime::format_duration(Duration::from_millis(ms)).to_string(),
-    }
+    quorate_cluster_config::format_period(Duration::from_millis(ms))
 }
 
 async fn next_point(

@@ -33,11 +33,17 @@ pub(crate) struct PointsArgs {
 
 pub(super) async fn run(context: &Context, PointsArgs { topic, from }: PointsArgs) -> Result<(), Failure> {
     let context = context.with_timeout_default(SEARCH_TIMEOUT);
+    let is_internal = topic.as_ref().is_some_and(TopicName::is_system);
+    let topic = topic.filter(|_| !is_internal);
     let periods: Vec<RestorePeriod> = match from.from {
         Some(url) => offline::report("points", &url, topic.as_ref().map(ToString::to_string).as_deref()).await?,
         None => context.within("listing the points", context.connect().await?.restore_periods(topic.as_ref())).await?,
     };
-    let (periods, unreadable): (Vec<_>, Vec<_>) = periods.into_iter().partition(|period| period.points > 0);
+    let (mut periods, unreadable): (Vec<_>, Vec<_>) = periods.into_iter().partition(|period| period.points > 0);
+    if is_internal {
+        warn("an internal topic is restored only with the whole cluster, so these are the cluster's points");
+        periods.retain(|period| period.topic.is_none());
+    }
     for why in unreadable.into_iter().filter_map(|period| period.damage) {
         warn(&format!("{why}; check archive.restore_from"));
     }

@@ -241,7 +241,7 @@ impl AlterArgs {
         }
         let time = self.retention_time.map_or(config.retention_time, |Limit(time)| time);
         let size = self.retention_size.map_or(config.retention_bytes.map(ByteSize), |Limit(size)| size);
-        let time = time.map(|time| format!("older than {}", humantime::format_duration(time)));
+        let time = time.map(|time| format!("older than {}", quorate_cluster_config::format_period(time)));
         let limits: Vec<_> = time.into_iter().chain(size.map(|size| format!("beyond {size} per partition"))).collect();
         if after.has_retention() && !before.has_retention() && !limits.is_empty() {
             risks.push(format!(

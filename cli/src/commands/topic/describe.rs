@@ -210,7 +210,7 @@ impl View for DescribedView {
             (
                 "Retention time",
                 self.limit(topic.retention_time_ms, |ms| {
-                    humantime::format_duration(Duration::from_millis(ms)).to_string()
+                    quorate_cluster_config::format_period(Duration::from_millis(ms))
                 }),
             ),
             ("Retention size", self.limit(topic.retention_bytes, |bytes| ByteSize(bytes).to_string())),
