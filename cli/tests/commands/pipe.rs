@@ -16,6 +16,13 @@ fn start(nodes: &str, input: &str) -> Local {
     local
 }
 
+/// Returns the command that runs a shell script.
+fn script(local: &Local, text: &str) -> String {
+    let path = local.dir().join("script");
+    std::fs::write(&path, text).unwrap();
+    format!("sh {}", path.display())
+}
+
 #[test]
 fn a_batch_whose_command_fails_commits_nothing() {
     let local = start("1", "k:a\nk:b\nk:bad\nk:c");
@@ -27,11 +34,18 @@ fn a_batch_whose_command_fails_commits_nothing() {
         ("-- head -c 2000000 /dev/zero", "a result exceeds the 1048576 bytes that topic out allows (split it"),
         ("--format json -- echo text", "line 1 of the output"),
         ("--dead-letter dead -- /nonexistent", "cannot run"),
+        ("-- head -1", "without reading all of its input"),
+        ("--dead-letter dead -- head -3", "without reading all of its input"),
+        ("--each -- date", "the record is on its stdin"),
+        ("--keep-keys -- sed 1d", "printed 3 lines for 4"),
+        ("-- grep nothing", "--grep REGEX"),
+        ("--dead-letter dead -- sed -f /nonexistent", "has failed for every record"),
+        ("--each --dead-letter dead -- sed -f /nonexistent", "has failed for every record"),
     ] {
         let error = failure(&local, 1, &format!("pipe in out --group app {command}"));
         assert!(error.contains("offsets 0 to 3 of partition 0") && error.contains(why), "{error}");
     }
-    assert_eq!(text(&local, "consume out"), "");
+    assert_eq!([text(&local, "consume out"), text(&local, "consume dead")], ["", ""]);
     assert!(
         failure(&local, 1, "pipe in out --group app --batch-records 2 -- awk 1;/bad/{exit(3)}")
             .contains("offsets 2 to 3")
@@ -56,6 +70,78 @@ fn whole_records_are_copied_filtered_and_transformed() {
     let expected = text(&local, "consume in --from 1 --count 1 --format %d,%k,%h,");
     assert_eq!(text(&local, "consume dead --format %d,%k,%h,%v"), expected + "{\"m\":3}");
     assert!(failure(&local, 2, "pipe in in --group third").contains("must differ"));
+}
+
+#[test]
+fn results_keep_the_keys_of_their_records_on_request() {
+    let local = start("1", "a:1\nb:2");
+    run(&local, "produce in --format json", r#"{"key":"c","value":"3\n","timestamp_ms":7}"#);
+    run(&local, "produce in --tombstone", "a");
+    let results = |group: &str, options: &str| {
+        text(&local, &format!("topic create {group} --replication-factor 1 --partitions 1"));
+        let said = run(&local, &format!("pipe in {group} --group {group} {options}"), "").1;
+        (text(&local, &format!("consume {group} --null - --format %k=%v[%h]")), said.contains("keys, headers"))
+    };
+    assert_eq!(results("plain", "-- sed s/^/x/"), ("=x1[]=x2[]=x3[]=x[]".to_owned(), true));
+    let paired = results("paired", "--keep-keys -- sed s/^/x/");
+    assert_eq!(paired, ("a=x1[from=test]b=x2[from=test]c=x3[]a=-[]".to_owned(), false));
+    let each = results("each", "--each -- sed 1p;/2/d");
+    assert_eq!(each, ("a=1[from=test]a=1[from=test]b=2[from=test]c=3[]c=3[]a=-[]".to_owned(), false));
+    assert_eq!(text(&local, "consume paired --format %d,"), text(&local, "consume in --format %d,"));
+}
+
+#[test]
+fn a_filtered_copy_of_a_compacted_topic_loses_deleted_keys() {
+    let local = start("1", "k:a");
+    for topic in ["users", "copy"] {
+        text(&local, &format!("topic create {topic} --compact --replication-factor 1 --partitions 1"));
+    }
+    run(&local, "produce users --key-separator =", "anna={\"land\":1}\nbob={\"land\":1}\ncarl={\"land\":2}");
+    run(&local, "produce users --tombstone", "anna\nzoe");
+    let counts = json(&local, "pipe users copy --group app --grep land --where value.land=1 --where key!=zoe");
+    let names = ["records_read", "records_transformed", "records_filtered", "not_json"];
+    assert_eq!(names.map(|name| counts[name].as_u64().unwrap()), [5, 3, 2, 0]);
+    assert_eq!(text(&local, "table copy --format %k,"), "bob,");
+    for line in ["pipe users out --group other", "consume users"] {
+        let said = run(&local, &format!("{line} --where value.country=1 --where value.land=1"), "").1;
+        assert!(said.contains("no record has the field value.country") && !said.contains("value.land"), "{said}");
+    }
+}
+
+#[test]
+fn a_command_that_times_out_gets_smaller_batches_and_its_finished_parts_stay() {
+    let local = start("1", "k:1\nk:2\nk:3\nk:bad\nk:5");
+    let command = script(&local, "input=$(cat); case $input in 1*5) sleep 600;; *bad*) exit 3;; esac; echo \"$input\"");
+    let error = failure(&local, 1, &format!("pipe in out --group app --command-timeout 3s -- {command}"));
+    assert!(error.contains("trying smaller batches") && error.contains("exited with code 3"), "{error}");
+    assert!(text(&local, "consume out").starts_with("1\n"));
+    for _ in 0..2 {
+        let error = failure(&local, 1, &format!("pipe in out --group app --each -- {command}"));
+        assert!(error.contains("offsets 3 to 4") && error.contains("at offset 3"), "{error}");
+        assert_eq!(text(&local, "consume out"), "1\n2\n3\n");
+    }
+}
+
+#[test]
+fn dead_letters_have_the_end_of_stderr_and_include_records_that_the_target_rejects() {
+    let local = start("1", "k:bad\nk:bad\nk:good");
+    let command = script(&local, "if grep bad >/dev/null; then seq 1000 >&2; exit 1; fi");
+    let (_, said) = run(&local, &format!("pipe in out --group app --dead-letter dead -- {command}"), "");
+    assert!(said.contains("\n1\n2\n") && said.contains("2 dead letters (1 transformed, 0 filtered out)"), "{said}");
+    let headers = text(&local, "consume dead --count 1 --format %h");
+    assert!(
+        headers.contains("quorate-stderr=") && headers.ends_with("999\n1000") && headers.len() < 1_200,
+        "{headers}"
+    );
+    let all = json(&local, "pipe in out --group all --dead-letter dead --keep-going -- false");
+    assert_eq!(all["dead_letters"], 3);
+
+    run(&local, "produce in --format json", r#"{"value":"old","timestamp_ms":7}"#);
+    for topic in ["out", "dead"] {
+        text(&local, &format!("topic alter {topic} --config message.timestamp.before.max.ms=86400000"));
+    }
+    let copied = json(&local, "pipe in out --group copy --dead-letter dead");
+    assert_eq!([&copied["records_written"], &copied["dead_letters"]], [3, 1]);
 }
 
 #[test]

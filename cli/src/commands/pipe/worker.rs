@@ -6,17 +6,15 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use quorate::{
-    Client, GroupConsumer, PartitionId, Position, TopicId, TransactionError, TransactionalId, TransactionalProducer,
-};
+use quorate::{Client, GroupConsumer, PartitionId, TopicId, TransactionError, TransactionalId, TransactionalProducer};
 
-use super::PipedView;
-use super::transform::{ISOLATION_TIME_MAX, Output, Transform};
+use super::counts::Counts;
+use super::processor::{Output, Processor, SAMPLE_RECORDS};
 use crate::commands::consume::{commits, range::Range};
 use crate::commands::group::last_argument;
-use crate::error::{Failure, warn};
+use crate::error::{Failure, note, warn};
 use crate::interrupt::interrupted;
-use crate::output::count;
+use crate::output::{View, count};
 
 /// The wait for the first batch of a transaction, and for each further one.
 const FIRST_WAIT: Duration = Duration::from_millis(250);
@@ -28,10 +26,14 @@ const ROUND_BYTES: usize = 16 << 20;
 const FAILURES_MAX: u32 = 10;
 /// The time after which an idle pipe forgets them.
 const QUIET_TIME: Duration = Duration::from_secs(60);
+/// The longest time between two polls, in which a command may time out several times.
+const REBALANCE_TIMEOUT: Duration = Duration::from_secs(3_600);
+/// The time between reports of the counts.
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) struct Worker<'a> {
     client: &'a Client,
-    transform: Transform<'a>,
+    processor: Processor<'a>,
     producer: TransactionalProducer,
     member: GroupConsumer,
     /// The offsets that the group must reach without `--follow`.
@@ -42,39 +44,42 @@ pub(super) struct Worker<'a> {
     round_bytes: usize,
     /// The first of the current transient failures. Later ones may only be its consequences.
     cause: Option<Failure>,
-    totals: PipedView,
+    totals: Counts,
+    /// The counts of the last report, and its time.
+    reported: (Counts, Instant),
 }
 
 impl<'a> Worker<'a> {
     pub(super) async fn start(
         client: &'a Client,
-        transform: Transform<'a>,
+        processor: Processor<'a>,
         topic: TopicId,
         ranges: &[Range],
     ) -> Result<Self, Failure> {
-        let args = transform.args;
+        let args = processor.transform.args;
         let generated = || format!("{}{:016x}", TransactionalId::CLI_PREFIX, rand::random::<u64>());
         let id = args.transactional_id.as_ref().map_or_else(generated, |id| id.as_str().to_owned());
         let producer = client.transactional(&id).timeout(args.transaction_timeout).build().await?;
         let member = client.group_consumer(&args.group, [args.source.clone()]).client_name("quorate-pipe");
-        let member = member.rebalance_timeout(2 * ISOLATION_TIME_MAX).transactional(&producer).build().await?;
+        let member = member.rebalance_timeout(REBALANCE_TIMEOUT).transactional(&producer).build().await?;
         let unread = ranges.iter().filter(|range| range.start < range.end);
         let ends = unread.map(|range| (PartitionId { topic, index: range.partition }, range.end)).collect();
         Ok(Self {
             client,
-            transform,
+            processor,
             producer,
             member,
             ends,
             left: (0, Instant::now()),
             round_bytes: ROUND_BYTES,
             cause: None,
-            totals: PipedView::default(),
+            totals: Counts::default(),
+            reported: (Counts::default(), Instant::now()),
         })
     }
 
     /// Returns the committed work, also after a failure.
-    pub(super) async fn run(mut self, timeout: Duration) -> (PipedView, Result<(), Failure>) {
+    pub(super) async fn run(mut self, timeout: Duration) -> (Counts, Result<(), Failure>) {
         let result = self.work(timeout).await;
         // If this fails, the coordinator notices the closed connection.
         drop(self.member.close().await);
@@ -82,9 +87,12 @@ impl<'a> Worker<'a> {
     }
 
     async fn work(&mut self, timeout: Duration) -> Result<(), Failure> {
-        let (follows, mut interrupted, mut failures) = (self.transform.args.follow, pin!(interrupted()), 0);
+        let follows = self.processor.transform.args.follow;
+        let mut interrupted = pin!(interrupted());
+        let mut failures = 0;
         let mut failed_at = Instant::now();
         loop {
+            self.report();
             let mut outputs = Vec::new();
             let processed = tokio::select! {
                 biased;
@@ -116,30 +124,39 @@ impl<'a> Worker<'a> {
         }
     }
 
+    fn report(&mut self) {
+        let (counts, time) = self.reported;
+        if counts != self.totals && time.elapsed() >= REPORT_INTERVAL {
+            note(&format!("so far: {}", self.totals.text()));
+            self.reported = (self.totals, Instant::now());
+        }
+    }
+
     /// Processes batches. Even after an error, the member's positions cover exactly those in `outputs`.
     async fn process(&mut self, outputs: &mut Vec<Output>) -> Result<(), Failure> {
-        let (args, began, mut bytes) = (self.transform.args, Instant::now(), 0);
+        let args = self.processor.transform.args;
+        let began = Instant::now();
+        let mut bytes = 0;
         while bytes <= self.round_bytes && began.elapsed() < ROUND_TIME {
             let polled = self
                 .member
                 .poll_at_most(if outputs.is_empty() { FIRST_WAIT } else { NEXT_WAIT }, args.batch_records)
                 .await;
             let batch = polled.map_err(|error| commits::explain(error, &self.member, &args.group, &args.source))?;
-            let Some((first, last)) = batch.first().zip(batch.last()) else { break };
-            let (id, first, last) = (first.id(), first.offset, last.offset);
-            match self.transform.apply(id.index, batch).await {
-                Ok(output) => bytes += outputs.push_mut(output).bytes,
-                Err(why) => {
-                    if self.member.seek(id, Position::Offset(first)).await.is_err() {
-                        // An aborted transaction keeps the next one from committing these positions.
-                        drop(self.producer.begin());
-                    }
-                    let (partition, topic) = (id.index, &args.source);
-                    return Err(Failure::message(format!(
-                        "offsets {first} to {last} of partition {partition} of topic {topic} were not committed: {why}"
-                    )));
-                }
+            let Some((id, last)) = batch.last().map(|last| (last.id(), last.offset)) else { break };
+            let output = outputs.push_mut(self.processor.process(id.index, &batch).await);
+            bytes += output.bytes;
+            let Some(next) = batch.get(output.counts.records_read as usize) else { continue };
+            if let Err(error) = self.member.put_back(next) {
+                // An aborted transaction keeps the next one from committing these positions.
+                drop(self.producer.begin());
+                return Err(error.into());
             }
+            let Some(why) = &output.error else { break };
+            return Err(Failure::message(format!(
+                "offsets {} to {last} of partition {} of topic {} were not committed: {why}",
+                next.offset, id.index, args.source
+            )));
         }
         Ok(())
     }
@@ -150,41 +167,39 @@ impl<'a> Worker<'a> {
             let Err(TransactionError::Unknown(commit)) = outcome else { break };
             outcome = commit.retry().await;
         }
-        let written = outcome.map_err(|error| {
+        outcome.map_err(|error| {
             self.round_bytes /= 4;
             let is_late = error.is_retryable() && error.code() == Some(quorate::ErrorCode::ProducerFenced);
             let advice = if is_late { "; if it keeps timing out, raise --transaction-timeout" } else { "" };
             Failure::Transaction { source: Box::new(error), advice: advice.to_owned() }
         })?;
+        let dead_before = self.totals.dead_letters;
         for output in outputs {
             self.round_bytes = ROUND_BYTES.min(self.round_bytes + output.bytes / 16);
-            self.totals.records_read += output.records_read;
-            self.totals.not_json += output.not_json;
+            self.totals += output.counts;
         }
-        for written in written {
-            if written.topic == self.transform.target.name {
-                self.totals.records_written += written.record_count;
-            } else {
-                self.totals.dead_letters += written.record_count;
-                warn(&format!(
-                    "{} could not be processed, see `quorate consume {} --format json`",
-                    count(written.record_count, "record"),
-                    written.topic
-                ));
-            }
+        let dead = self.totals.dead_letters - dead_before;
+        if let Some(topic) = self.processor.dead_letters.as_ref().filter(|_| dead > 0) {
+            let records = count(dead, "record");
+            warn(&format!("{records} could not be processed, see `quorate consume {} --format json`", topic.name));
         }
         Ok(())
     }
 
     async fn write(&mut self, outputs: &mut [Output]) -> Result<Vec<quorate::Written>, TransactionError> {
-        let (mut transaction, Transform { target, dead_letters: rejected, .. }) =
-            (self.producer.begin(), &self.transform);
+        let mut transaction = self.producer.begin();
+        let target = &self.processor.transform.target;
+        let rejected = &self.processor.dead_letters;
         for Output { partition, results, dead_letters, .. } in outputs {
             for (topic, records) in [(target, results)].into_iter().chain(rejected.as_ref().zip(Some(dead_letters))) {
+                if records.is_empty() {
+                    continue;
+                }
+                let for_keyless = *partition % transaction.partition_count(&topic.name).await?;
                 for record in std::mem::take(records) {
                     match record.key {
                         Some(_) => transaction.send(&topic.name, record).await?,
-                        None => transaction.send_to(&topic.name, *partition % topic.partitions, record).await?,
+                        None => transaction.send_to(&topic.name, for_keyless, record).await?,
                     }
                 }
             }
@@ -195,13 +210,15 @@ impl<'a> Worker<'a> {
 
     /// Returns true if the group has committed all records that existed at startup.
     async fn is_done(&mut self, timeout: Duration) -> Result<bool, Failure> {
-        let (args, mut left) = (self.transform.args, 0);
+        let args = self.processor.transform.args;
+        let mut left = 0;
         let committed: BTreeMap<_, _> = self.client.group(&args.group).await?.committed.into_iter().collect();
         for (id, end) in &self.ends {
             left += end.saturating_sub(committed.get(id).map_or(0, |committed| committed.offset));
         }
-        // Another member may have to halve a batch on which its command hangs.
-        let runs = if args.dead_letter.is_some() { args.batch_records.ilog2() + 2 } else { 1 };
+        // A member may have to halve a batch on which its command hangs, and to try a sample of its records.
+        let runs = args.batch_records.ilog2() + 2 + if args.dead_letter.is_some() { SAMPLE_RECORDS as u32 } else { 0 };
+        let runs = if args.command.is_empty() { 1 } else { runs };
         if left != self.left.0 {
             self.left = (left, Instant::now());
         } else if left > 0 && self.left.1.elapsed() > timeout + args.transaction_timeout + runs * args.command_timeout {
