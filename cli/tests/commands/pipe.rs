@@ -133,8 +133,8 @@ fn dead_letters_have_the_end_of_stderr_and_include_records_that_the_target_rejec
         headers.contains("quorate-stderr=") && headers.ends_with("999\n1000") && headers.len() < 1_200,
         "{headers}"
     );
-    let all = json(&local, "pipe in out --group all --dead-letter dead --keep-going -- false");
-    assert_eq!(all["dead_letters"], 3);
+    let (_, said) = run(&local, "pipe in out --group all --dead-letter dead --keep-going -- false", "");
+    assert!(said.contains("0 results and 3 dead letters"), "{said}");
 
     run(&local, "produce in --format json", r#"{"value":"old","timestamp_ms":7}"#);
     for topic in ["out", "dead"] {
