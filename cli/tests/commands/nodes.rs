@@ -1,7 +1,10 @@
 //! Tests the commands for nodes and tasks with the built program and the fake node, which always leads the metadata.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
+use crate::compaction::text;
 use crate::support::Local;
 
 fn json(local: &Local, arguments: &[&str]) -> Value {
@@ -141,4 +144,17 @@ nothing was changed; start the missing nodes if you can; only if they are perman
     assert!(elsewhere.status.code() == Some(1) && said.contains("node 3 has no replica of partition 1"), "{said}");
     let unknown = local.run(&["topic", "recover", "orders", "--partition", "7"], b"");
     assert!(String::from_utf8(unknown.stderr).unwrap().contains("has no partition 7"));
+}
+
+#[test]
+fn the_first_topic_of_a_new_cluster_has_more_than_one_group_of_replicas_for_each_leader() {
+    let local = Local::start_real("6");
+    text(&local, "topic create first --partitions 36");
+    let described = json(&local, &["topic", "describe", "first"]);
+    let nodes_of = |partition: &Value| {
+        let replicas = partition["replicas"].as_array().unwrap().iter();
+        BTreeSet::from_iter(replicas.map(|replica| replica["node"].as_u64()))
+    };
+    let groups = BTreeSet::from_iter(described["partitions"].as_array().unwrap().iter().map(nodes_of));
+    assert!(groups.len() > 6, "{groups:?}");
 }

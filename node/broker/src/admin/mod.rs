@@ -25,7 +25,7 @@ use crate::{
     errors,
 };
 
-pub use topics::{alter_topic, create_topic, topic_alteration, wait_for_level, wait_for_options};
+pub use topics::{alter_topic, create_topic, topic_alteration, wait_for_level, wait_for_options, wait_for_placement};
 
 /// Deletes a topic. Returns the metadata index of the change.
 pub async fn delete_topic(

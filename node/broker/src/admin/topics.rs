@@ -40,6 +40,14 @@ pub async fn wait_for_options(member: &Member, options: &TopicOptionChanges) {
     wait_for_level(member, |state| !options.is_empty() && state.awaits_topic_options()).await;
 }
 
+/// Waits for a level that is about to be reached, if the replicas of a new topic can be placed in several ways. Lower levels
+/// place them less well, and a rebalance does not correct that.
+pub async fn wait_for_placement(member: &Member, replication_factor: u32) {
+    let has_choice = |state: &MetadataState| state.nodes().count() > replication_factor as usize;
+    wait_for_level(member, |state| replication_factor > 1 && state.level_within_reach().is_some() && has_choice(state))
+        .await;
+}
+
 /// Creates a topic and returns its description.
 pub async fn create_topic(
     member: &Arc<Member>,
@@ -53,6 +61,7 @@ pub async fn create_topic(
         return Err(failed(errors::system_topic(&topic.name)));
     }
     wait_for_options(member, &options).await;
+    wait_for_placement(member, topic.config.replication_factor).await;
     let live = member.nodes_for_new_partitions().await;
     let command = member
         .metadata

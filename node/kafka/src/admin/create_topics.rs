@@ -78,6 +78,8 @@ async fn create(
     names.check_name(&member.metadata.state(), &name, ApiKey::CreateTopics)?;
     let changes = changes(topic);
     admin::wait_for_options(member, &changes).await;
+    let factor = u32::try_from(topic.replication_factor).unwrap_or(TopicConfig::default().replication_factor);
+    admin::wait_for_placement(member, factor).await;
     let (targets, state) = (targets(member, topic).await, member.metadata.state());
     let checked = targets.and_then(|targets| {
         let mut config = config(topic, state.staying())?;
