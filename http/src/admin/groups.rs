@@ -25,7 +25,7 @@ const LAG_WAIT: Duration = Duration::from_secs(5);
 pub(super) struct GroupWithLag {
     #[serde(flatten)]
     group: GroupSummaryView,
-    /// The number of unread records, up to one second old; `null` if unknown.
+    /// The number of unread records, up to one second old (15 in large clusters); `null` if unknown.
     lag: Option<u64>,
 }
 

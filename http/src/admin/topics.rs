@@ -62,7 +62,7 @@ pub(super) async fn list(caller: Caller, uri: Uri) -> Result<(HeaderMap, Line<Ve
 /// Describe a topic
 ///
 /// Returns the topic's settings, and the location and progress of each partition's replicas. The figures may be up to
-/// one second old.
+/// one second old (15 in large clusters).
 #[utoipa::path(
     get,
     path = "/v1/topics/{topic}",

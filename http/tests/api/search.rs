@@ -129,7 +129,7 @@ async fn a_field_that_no_page_has_found_is_named() {
     };
     assert_eq!(last.header("quorate-missing-fields"), "value.t%C3%A9xt");
     let page = api.get("/console/topics/logs/filter?where=value.m%3E3").await;
-    assert!(page.text().contains("No record has the field value.m."), "{}", page.text());
+    assert!(page.text().contains("No record has the field <bdi>value.m<"), "{}", page.text());
 }
 
 #[tokio::test(flavor = "multi_thread")]

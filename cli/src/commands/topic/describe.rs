@@ -26,7 +26,7 @@ const TRANSACTIONS_TIMEOUT: Duration = Duration::from_secs(2);
 #[command(after_help = "\
 Prints one line per replica: its role, whether it has all committed records, its log start offset, its log end offset \
 on stable storage, its lag in records behind the high watermark, and its log size on disk. The values are those last \
-reported by the nodes, up to one second old. During writes, an in-sync replica may show a small lag.
+reported by the nodes, usually up to one second old. In large clusters, they can be up to 15 seconds old. During writes, an in-sync replica may show a small lag.
 
 For a compacted topic, a second table has one line per partition: the offset below which each key occurs only once, \
 the size of the later, dirty records and their share of the partition, whether a compaction pass is due, overdue or \
