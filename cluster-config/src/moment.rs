@@ -7,6 +7,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 pub const EXAMPLES: &str = "2026-01-31, 2026-01-31T12:00 (UTC unless an offset such as +01:00 follows), \
     @1700000000 (s, ms, us or ns since 1970) or @-1h";
 
+/// The last time that can be [formatted](format()): the end of the year 9999.
+pub const TIME_MAX_MS: i64 = 253_402_300_799_999;
+
 /// Reads a position that is a time, as milliseconds since 1970. The `@` is optional before a date. Returns `None` if
 /// the text is another kind of position, such as an offset.
 #[must_use]
@@ -31,8 +34,6 @@ pub fn parse(text: &str, now: SystemTime) -> Result<i64, String> {
 /// Formats milliseconds since 1970 in UTC, so that [`parse`] reads them back exactly.
 #[must_use]
 pub fn format(time_ms: i64) -> String {
-    /// The end of the year 9999.
-    const TIME_MAX_MS: i64 = 253_402_300_799_999;
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time_ms.clamp(0, TIME_MAX_MS).cast_unsigned()))
         .to_string()
 }

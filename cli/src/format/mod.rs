@@ -113,12 +113,17 @@ impl RecordFormat {
         }
     }
 
-    /// Writes one record.
-    pub(crate) fn write(&self, record: &RecordView<'_>, out: &mut impl Write) -> io::Result<()> {
+    /// Writes one record. `arrival_ms` is needed only if the selected fields include it.
+    pub(crate) fn write(
+        &self,
+        record: &RecordView<'_>,
+        arrival_ms: Option<i64>,
+        out: &mut impl Write,
+    ) -> io::Result<()> {
         match self {
             Self::Text(pieces) => pieces.iter().try_for_each(|piece| piece.write(record, out)),
-            Self::Csv(layout) => layout.write_csv(record, out),
-            Self::JsonFields(layout) => layout.write_json(record, out),
+            Self::Csv(layout) => layout.row(record, arrival_ms).write_csv(out),
+            Self::JsonFields(layout) => layout.row(record, arrival_ms).write_json(out),
             Self::Json => {
                 serde_json::to_writer(&mut *out, record)?;
                 out.write_all(b"\n")
@@ -128,15 +133,20 @@ impl RecordFormat {
 
     /// Writes one record to a terminal. Control characters in keys, values and headers are escaped, except for tabs and
     /// line breaks. Those in the format itself are preserved, so that a format can use colors.
-    pub(crate) fn write_readable(&self, record: &RecordView<'_>, out: &mut impl Write) -> io::Result<()> {
+    pub(crate) fn write_readable(
+        &self,
+        record: &RecordView<'_>,
+        arrival_ms: Option<i64>,
+        out: &mut impl Write,
+    ) -> io::Result<()> {
         let pieces = match self {
             Self::Text(pieces) => pieces,
             Self::Json | Self::JsonFields(_) => {
                 let mut line = Vec::new();
-                self.write(record, &mut line)?;
+                self.write(record, arrival_ms, &mut line)?;
                 return out.write_all(readable_json(&String::from_utf8_lossy(&line)).as_bytes());
             }
-            Self::Csv(_) => return self.write(record, out),
+            Self::Csv(_) => return self.write(record, arrival_ms, out),
         };
         pieces.iter().try_for_each(|piece| {
             if matches!(piece, Piece::Literal(_)) {
@@ -243,7 +253,7 @@ mod tests {
 
     fn written(format: &str, record: &Record) -> Vec<u8> {
         let mut out = Vec::new();
-        format.parse::<RecordFormat>().unwrap().write(&view(record), &mut out).unwrap();
+        format.parse::<RecordFormat>().unwrap().write(&view(record), None, &mut out).unwrap();
         out
     }
 
@@ -289,8 +299,8 @@ mod tests {
     #[test]
     fn the_default_passes_any_bytes_and_ends_the_line() {
         let mut out = Vec::new();
-        RecordFormat::values().write(&view(&Record { value: bytes(b"\xff\r\0"), ..record() }), &mut out).unwrap();
-        RecordFormat::values().write(&view(&Record { value: None, ..record() }), &mut out).unwrap();
+        RecordFormat::values().write(&view(&Record { value: bytes(b"\xff\r\0"), ..record() }), None, &mut out).unwrap();
+        RecordFormat::values().write(&view(&Record { value: None, ..record() }), None, &mut out).unwrap();
         assert_eq!(out, b"\xff\r\0\n\n");
     }
 
@@ -299,7 +309,7 @@ mod tests {
         let readable = |format: &str, value: &[u8]| {
             let mut out = Vec::new();
             let record = Record { key: bytes(b"\x1b[2J"), value: bytes(value), ..record() };
-            format.parse::<RecordFormat>().unwrap().write_readable(&view(&record), &mut out).unwrap();
+            format.parse::<RecordFormat>().unwrap().write_readable(&view(&record), None, &mut out).unwrap();
             String::from_utf8(out).unwrap()
         };
         let text = "{\"Größe\":\t\"世界\"}\r\n\tnext line";

@@ -169,16 +169,25 @@ fn a_pipe_that_gives_up_names_the_lasting_fault() {
     assert!(errors.contains("retrying") && errors.lines().last().unwrap().contains("could be reached"), "{errors}");
 }
 
-/// `QUORATE_PIPE_KILLS` selects a longer run, and is its seed.
 #[test]
 fn each_result_is_written_once_while_pipes_commands_and_nodes_are_killed() {
+    pipe_while_killing("--format json", 2_000);
+}
+
+#[test]
+fn a_command_per_record_keeps_keys_while_pipes_commands_and_nodes_are_killed() {
+    pipe_while_killing("--each", 100);
+}
+
+/// `QUORATE_PIPE_KILLS` selects a longer run, and is its seed.
+fn pipe_while_killing(mode: &str, records_per_kill: u64) {
     let kills: u64 = std::env::var("QUORATE_PIPE_KILLS").map_or(3, |kills| kills.parse().unwrap());
     let (local, mut random, mut sent) = (start("3", "0:0"), StdRng::seed_from_u64(kills), 1);
     let (script, order) = (local.dir().join("command"), local.dir().join("die"));
     std::fs::write(&script, format!("cat; if rm '{}' 2>/dev/null; then kill -9 $$; fi", order.display())).unwrap();
     let pipe = |follow| {
         format!(
-            "pipe in out --group app{follow} --batch-records 20 --dead-letter dead --format json -- sh {}",
+            "pipe in out --group app{follow} --batch-records 20 --dead-letter dead {mode} -- sh {}",
             script.display()
         )
     };
@@ -187,9 +196,10 @@ fn each_result_is_written_once_while_pipes_commands_and_nodes_are_killed() {
     for kill in 0..kills {
         let (before, deadline) = (written(), Instant::now() + Duration::from_secs(120));
         std::fs::write(&order, "").unwrap();
-        let records: String = (sent..sent + 2_000).map(|number| format!("{}:{number}\n", number % 7)).collect();
+        let records: String =
+            (sent..sent + records_per_kill).map(|number| format!("{}:{number}\n", number % 7)).collect();
         run(&local, "produce in --key-separator : --timeout 60s", &records);
-        sent += 2_000;
+        sent += records_per_kill;
         while written() == before {
             assert!(Instant::now() < deadline, "the pipes have stopped");
         }
@@ -208,8 +218,14 @@ fn each_result_is_written_once_while_pipes_commands_and_nodes_are_killed() {
     text(&local, &pipe(""));
     // A killed pipe may have left a transaction that holds the last results back.
     text(&local, "table out --timeout 60s");
-    let mut results: Vec<u64> = text(&local, "consume out").lines().map(|line| line.parse().unwrap()).collect();
-    let mut expected: Vec<u64> = (0..sent).collect();
-    [&mut results, &mut expected].into_iter().for_each(|numbers| numbers.sort_by_key(|number| number % 7));
+    // A command that is killed while it has a single record makes that a dead letter.
+    let read = |topic| text(&local, &format!("consume {topic} --format %k:%v\\n"));
+    let dead = read("dead");
+    assert!(dead.lines().count() as u64 <= kills, "{dead}");
+    let output = read("out");
+    let mut results: Vec<_> = output.lines().map(str::to_owned).collect();
+    let mut expected: Vec<_> = (0..sent).map(|number| format!("{}:{number}", number % 7)).collect();
+    expected.retain(|record| mode != "--each" || dead.lines().all(|letter| letter != record));
+    [&mut results, &mut expected].into_iter().for_each(|records| records.sort_by_key(|record| record.as_bytes()[0]));
     assert!(results == expected, "{} results of {sent} records", results.len());
 }

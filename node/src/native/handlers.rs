@@ -12,12 +12,12 @@ use quorate_node_broker::{
     partitions::{compaction, count, lookups, read::Gaps, release_producer, trim},
 };
 use quorate_protocol::{
-    AddNodeRequest, AlterTopicRequest, ApiError, ArchiveRequest, ArchiveStatus, ArrivalRequest, AuthorityChange,
-    AuthorityInfo, CertificateInfo, ClusterInfo, CompactionInfo, CompactionRequest, CompactionTicket, Condition,
-    ConditionalProduce, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureInfo,
-    ErasureRequest, FREE_FORM_GROUPS_SINCE, FetchAnyRequest, FetchAnyResponse, FetchRequest, FetchResponse,
-    GroupResponse, HealingRequest, HealingStatus, InTransaction, Isolation, KeyIndexInfo, KeyRequest, KeyResponse,
-    NodeIdentity, OffsetsRequest, OffsetsResponse, OpenTransaction, OutlookInfo, PartitionCountRequest,
+    AddNodeRequest, AlterTopicRequest, ApiError, ArchiveRequest, ArchiveStatus, ArrivalRequest, ArrivalTimesRequest,
+    AuthorityChange, AuthorityInfo, CertificateInfo, ClusterInfo, CompactionInfo, CompactionRequest, CompactionTicket,
+    Condition, ConditionalProduce, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest,
+    ErasureInfo, ErasureRequest, FREE_FORM_GROUPS_SINCE, FetchAnyRequest, FetchAnyResponse, FetchRequest,
+    FetchResponse, GroupResponse, HealingRequest, HealingStatus, InTransaction, Isolation, KeyIndexInfo, KeyRequest,
+    KeyResponse, NodeIdentity, OffsetsRequest, OffsetsResponse, OpenTransaction, OutlookInfo, PartitionCountRequest,
     PartitionTransactions, PendingOffsetsRequest, ProduceRequest, ProduceResponse, QuorateApi, RecoverRequest,
     ReleaseRequest, RemoveNodeRequest, RestorePeriod, RestorePlan, RestoreRequest, RestoreTopicRequest, RestoredTopic,
     SecurityRequest, SecurityResponse, SparseFetchResponse, TasksResponse, Tiers, TimestampRequest, TopicInfo,
@@ -370,6 +370,10 @@ impl QuorateApi for Server {
     ) -> Result<Vec<(PartitionId, Range<u64>)>, ApiError> {
         let partitions = partitions.into_iter().take(limits::OFFSETS_PER_GROUP_MAX).collect();
         Ok(Box::pin(self.session.member()?.record_ends(partitions)).await.into_iter().collect())
+    }
+
+    async fn arrival_times(self, context: Context, request: ArrivalTimesRequest) -> Result<Vec<Option<i64>>, ApiError> {
+        lookups::arrival_times(self.session.member()?, request, work_until(context.deadline)).await
     }
 
     async fn arrival_time(self, context: Context, request: ArrivalRequest) -> Result<Option<i64>, ApiError> {

@@ -59,6 +59,7 @@ pub(crate) fn check<E>(
         Call::Offsets { request } => topic(request.topic, TopicAccess::See),
         Call::OffsetAtTimestamp { request } => topic(request.topic, TopicAccess::See),
         Call::ArrivalTime { request } => topic(request.topic, TopicAccess::See),
+        Call::ArrivalTimes { request } => topic(request.partition.topic, TopicAccess::Read),
         Call::PartitionCount { request } => topic(request.topic, TopicAccess::See),
         Call::TopicOptions { request } | Call::Timeline { request } => topic(request.topic, TopicAccess::See),
         Call::Outlook { topic: id } => topic(*id, TopicAccess::See),
@@ -175,7 +176,7 @@ macro_rules! with_all_calls {
             CreateTopicWithOptions AlterTopicWithOptions TopicOptions FetchSparse Compact CompactionInfo Erasure
             TransactionsTopic CoordinateTransaction ProduceInTransaction CommitInTransaction FetchUncommitted PartitionTransactions
             PendingOffsets ReadKey ProduceIf KeyIndex Archive RestoreTopic Healing Restore RestorePeriods RestoreProgress Timeline
-            BackUpTopic RecordEnds ReplicaTransactions ProduceIfFirstAttempt Tiers Identity)
+            BackUpTopic RecordEnds ReplicaTransactions ProduceIfFirstAttempt Tiers Identity ArrivalTimes)
     };
 }
 

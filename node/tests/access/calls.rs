@@ -10,13 +10,14 @@ use quorate_cluster_config::{
     ReplicaId, TopicConfig, TopicId, TopicName, TransactionalId,
 };
 use quorate_protocol::{
-    AddNodeRequest, AlterTopicRequest, ArrivalRequest, AuthorityChange, Committer, CompactionRequest, CompactionTicket,
-    ConditionalProduce, CoordinatorRequest, CreateTopicRequest, DeleteTopicRequest, DrainRequest, ErasureRequest,
-    FetchAnyRequest, FetchRequest, GroupRequest, Heartbeat, InTransaction, KeyRequest, MemberId, MemberSettings,
-    OffsetQuery, OffsetsRequest, PartitionCountRequest, ProduceRequest, ProducerEpoch, QuorateApiRequest as Call,
-    RecoverRequest, ReleaseRequest, RemoveNodeRequest, SecurityRequest, ServeFrom, TimestampRequest,
-    TopicOptionsRequest, TopicSelector, TopicsPageRequest, TopicsRequest, TransactionOffsets, TransactionOperation,
-    TransactionRequest, TrimRequest, coordinator_of, transaction_coordinator_of,
+    AddNodeRequest, AlterTopicRequest, ArrivalRequest, ArrivalTimesRequest, AuthorityChange, Committer,
+    CompactionRequest, CompactionTicket, ConditionalProduce, CoordinatorRequest, CreateTopicRequest,
+    DeleteTopicRequest, DrainRequest, ErasureRequest, FetchAnyRequest, FetchRequest, GroupRequest, Heartbeat,
+    InTransaction, KeyRequest, MemberId, MemberSettings, OffsetQuery, OffsetsRequest, PartitionCountRequest,
+    ProduceRequest, ProducerEpoch, QuorateApiRequest as Call, RecoverRequest, ReleaseRequest, RemoveNodeRequest,
+    SecurityRequest, ServeFrom, TimestampRequest, TopicOptionsRequest, TopicSelector, TopicsPageRequest, TopicsRequest,
+    TransactionOffsets, TransactionOperation, TransactionRequest, TrimRequest, coordinator_of,
+    transaction_coordinator_of,
 };
 
 /// The wait time for requests that can wait.
@@ -137,6 +138,11 @@ fn on_topics(topic: TopicId) -> Vec<Sample> {
         sample(Call::Offsets { request: OffsetsRequest { topic, partition, query: OffsetQuery::Last } }, MONITOR, &[]),
         sample(Call::OffsetAtTimestamp { request: TimestampRequest { topic, partition, ms: 0 } }, MONITOR, &[]),
         sample(Call::ArrivalTime { request: ArrivalRequest { topic, partition, offset: 0 } }, MONITOR, &[]),
+        sample(
+            Call::ArrivalTimes { request: ArrivalTimesRequest::new(PartitionId { topic, index: partition }, vec![0]) },
+            READ,
+            MONITOR,
+        ),
         sample(Call::PartitionCount { request: PartitionCountRequest { topic, known: 9, max_wait: WAIT } }, READ, &[]),
         sample(Call::Outlook { topic }, READ, &["manage group:*"]),
         sample(Call::Fetch { request: fetch.clone() }, READ, MONITOR),

@@ -6,6 +6,7 @@
 pub mod admission;
 mod anonymous;
 mod archive;
+mod arrival;
 mod authority;
 mod codec;
 mod compaction;
@@ -47,6 +48,7 @@ pub use archive::{
     ARCHIVE_SINCE, ArchivePoint, ArchiveRequest, ArchiveStatus, ArchiveVerification, RestoreTopicRequest,
     RestoredOffsets, RestoredTopic,
 };
+pub use arrival::{ARRIVAL_TIMES_MAX, ARRIVAL_TIMES_SINCE, ArrivalTimesRequest};
 pub use authority::{AuthorityChange, AuthorityInfo, CertificateInfo};
 pub use codec::{CodecError, decode, encode, encoded_size};
 pub use compaction::{

@@ -354,5 +354,11 @@ service! {
         fn identity(api, context) -> crate::NodeIdentity {
             api.cluster_info(context).await.map(Into::into)
         }
+        /// Since version 18: the times at which a leader received records, in milliseconds since the Unix epoch. `None` for a
+        /// record that no longer exists.
+        fn arrival_times(_api, _context, request: crate::ArrivalTimesRequest) -> Vec<Option<i64>> {
+            drop(request);
+            Err(ApiError::new(ErrorCode::NotUpgraded, "this node does not report arrival times"))
+        }
     }
 }

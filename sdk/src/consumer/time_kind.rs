@@ -1,9 +1,12 @@
-//! The two times of a record, and offset lookups by either.
+//! The two times of a record: offset lookups by either, and the lookup of arrival times.
 
 use std::{fmt, str::FromStr};
 
 use quorate_cluster_config::{PartitionId, PartitionIndex, TopicName};
-use quorate_protocol::{ApiError, ErrorCode, OffsetQuery, TIME_LOOKUPS_SINCE, TimestampRequest};
+use quorate_protocol::{
+    ARRIVAL_TIMES_MAX, ARRIVAL_TIMES_SINCE, ApiError, ArrivalTimesRequest, ErrorCode, OffsetQuery, TIME_LOOKUPS_SINCE,
+    TimestampRequest,
+};
 
 use crate::{admin::require_partition, client::Client, connection::NodeApi, error::Error};
 
@@ -61,6 +64,32 @@ impl Client {
         let topic = self.topic(topic).await?;
         require_partition(&topic, partition)?;
         self.partition_offset_by(PartitionId { topic: topic.id, index: partition }, query, by).await
+    }
+
+    /// Returns the time at which a leader received each of these records, in milliseconds since the Unix epoch. Unlike
+    /// the record's timestamp, it is not chosen by the producer. It is `None` for a record that no longer exists.
+    ///
+    /// The offsets must be in ascending order. The leader reads the records, so ask for many at once, such as those of a poll.
+    ///
+    /// # Errors
+    /// Same as [`offset`](Self::offset); [`Error::Refused`] with [`ErrorCode::NotUpgraded`] if the leader runs a build
+    /// without this lookup.
+    pub async fn arrival_times(&self, partition: PartitionId, offsets: &[u64]) -> Result<Vec<Option<i64>>, Error> {
+        let mut times = Vec::with_capacity(offsets.len());
+        while let Some(next) = offsets[times.len()..].chunks(ARRIVAL_TIMES_MAX).next() {
+            let call = self.call(format!("read arrival times of {}", self.router().topology().place(partition)));
+            let ask = |api: NodeApi, context| async move {
+                if api.version < ARRIVAL_TIMES_SINCE {
+                    let message = "the leader runs an older build that does not report arrival times; upgrade it";
+                    return Ok(Err(ApiError::new(ErrorCode::NotUpgraded, message)));
+                }
+                api.arrival_times(context, ArrivalTimesRequest::new(partition, next.to_vec())).await
+            };
+            let mut found = self.router().call_leader(partition.topic, partition.index, call, ask).await?;
+            found.resize(found.len().clamp(1, next.len()), None);
+            times.extend(found);
+        }
+        Ok(times)
     }
 
     pub(super) async fn partition_offset_by(

@@ -51,7 +51,7 @@ pub use record_parser::{RecordJsonError, parse_addressed_record, parse_record};
 pub use recovery::{OutlookView, RecoverView, RecoveryPlanView, SurvivorView, Verdict};
 pub use replica::{ReplicaState, ReplicaView};
 pub use reset::{ResetError, ResetOffsets, apply_reset, committed_offsets, plan_reset};
-pub use search::{Match, NamedFields, RecordFilter, RecordLayout, quote_json_value, write_headers};
+pub use search::{Match, NamedFields, RecordFilter, RecordLayout, RecordRow, quote_json_value, write_headers};
 pub use storage::{StorageView, storage};
 pub use suggestion::unknown_name;
 pub use tasks::{CancelledView, LeavingView, MoveView, RebalanceView, TasksView};

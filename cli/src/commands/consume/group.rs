@@ -78,6 +78,7 @@ impl GroupRead<'_> {
             };
             self.ends.update(context, &records).await?;
             let end = |id: PartitionId| if is_endless { u64::MAX } else { self.ends.of(id.index) };
+            writer.look_up(client, &records).await?;
             let mut unwritten = None;
             for record in &records {
                 if writer.is_full() || record.offset >= end(record.id()) {

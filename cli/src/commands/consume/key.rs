@@ -67,24 +67,36 @@ pub(super) async fn open(
 
 /// Prints the records of the key, up to `--count`.
 pub(super) async fn print(
+    client: &Client,
     KeyRead { mut records, end, timestamps }: KeyRead,
     writer: &mut RecordWriter,
     follow: bool,
 ) -> Result<(), Failure> {
-    while !writer.is_full() {
+    // The records of one response are written together.
+    let mut received = Vec::new();
+    let ended = loop {
         let mut next =
             std::pin::pin!(async { if follow { records.next().await.map(Some) } else { records.try_next().await } });
         let next = match futures::poll!(&mut next) {
             std::task::Poll::Ready(next) => next,
             std::task::Poll::Pending => {
+                writer.write_all(client, &std::mem::take(&mut received)).await?;
                 writer.flush()?;
+                if writer.is_full() {
+                    return Ok(());
+                }
                 next.await
             }
         };
-        let Some(record) = next?.filter(|record| record.offset < end) else { break };
-        if timestamps.as_ref().is_none_or(|range| range.contains(&record.record.timestamp_ms)) {
-            writer.write(&record)?;
+        match next {
+            Ok(Some(record)) if record.offset < end => {
+                if timestamps.as_ref().is_none_or(|range| range.contains(&record.record.timestamp_ms)) {
+                    received.push(record);
+                }
+            }
+            other => break other.map(drop),
         }
-    }
-    Ok(())
+    };
+    writer.write_all(client, &received).await?;
+    Ok(ended?)
 }

@@ -13,7 +13,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use quorate::{ConsumedRecord, Consumer, Isolation, Name, ServeFrom, TimeKind};
+use quorate::{Client, ConsumedRecord, Consumer, Isolation, Name, ServeFrom, TimeKind};
 
 use self::ends::Ends;
 use self::group::GroupRead;
@@ -55,7 +55,9 @@ even if --count is larger. In a topic without --index-keys, the key's whole part
 
 {filters} --count counts matches, and waits for more only with --follow. A group also commits the records that do not match.
 
---fields takes the same fields, and topic, partition, offset and headers. It and --json-values make json the default format.
+--fields takes the same fields, and topic, partition, offset and headers. It also takes arrival_ms, the time at which the \
+cluster received the record, which a producer cannot choose. arrival_utc and timestamp_utc are readable times, such as \
+2026-01-31T12:00:00.007Z. --fields and --json-values make json the default format.
 
 --format accepts the placeholders %t topic, %p partition, %o offset, %k key, %v or %s value, %d or %T timestamp in ms, \
 %h headers, %K and %S the sizes of key and value (-1 for none), %% a percent sign, and the escapes \\n \\r \\t \\0 \\\\ \\xHH. No newline is added, so end the \
@@ -78,7 +80,7 @@ Examples:
   quorate consume orders --key order-17 --follow
   quorate consume orders --from -20 --follow
   quorate consume orders --from 2026-01-30 --until 2026-01-31 --by timestamp
-  quorate consume orders --where 'value.total>100' --fields key,value.total --format csv
+  quorate consume orders --where 'value.total>100' --fields arrival_utc,key,value.total --format csv
   quorate consume orders --from @-1h --any-replica
   quorate consume orders --group billing --follow
   quorate consume orders --from last --follow --format '%p %o %k %v\\n'", times = moment::HELP, filters = search::HELP))]
@@ -157,7 +159,7 @@ pub(crate) async fn run(context: &Context, mut args: ConsumeArgs) -> Result<(), 
         let records = key::open(context, &client, &info, key.into_vec(), (args.from, args.until, by)).await?;
         let mut writer = RecordWriter::new(topic.to_string(), format, args.null.as_deref(), args.count)?;
         writer.select(search, args.follow);
-        let written = unless_closed(key::print(records, &mut writer, args.follow)).await;
+        let written = unless_closed(key::print(&client, records, &mut writer, args.follow)).await;
         return writer.flush().and(written);
     }
     let partitions = range::partitions(&info, &args.partition)?;
@@ -224,9 +226,9 @@ pub(crate) async fn run(context: &Context, mut args: ConsumeArgs) -> Result<(), 
     }
     let read = async {
         if waits {
-            return follow(context, &mut consumer, &mut writer, args.follow).await;
+            return follow(context, &client, &mut consumer, &mut writer, args.follow).await;
         }
-        read_until_end(context, &mut consumer, &mut writer, ends, args.follow).await
+        read_until_end(context, &client, &mut consumer, &mut writer, ends, args.follow).await
     };
     let written = unless_closed(read).await;
     // Print the records that were read before a failure.
@@ -269,6 +271,7 @@ fn check_positions(args: &ConsumeArgs) -> Result<(), Failure> {
 /// within `--timeout`.
 async fn follow(
     context: &Context,
+    client: &Client,
     consumer: &mut Consumer,
     writer: &mut RecordWriter,
     patient: bool,
@@ -283,11 +286,7 @@ async fn follow(
                 humantime::format_duration(context.timeout()),
             )));
         }
-        for record in records {
-            if !writer.is_full() {
-                writer.write(&record)?;
-            }
-        }
+        writer.write_all(client, &records).await?;
     }
     Ok(())
 }
@@ -296,6 +295,7 @@ async fn follow(
 /// `--timeout`.
 async fn read_until_end(
     context: &Context,
+    client: &Client,
     consumer: &mut Consumer,
     writer: &mut RecordWriter,
     mut ends: Ends<'_>,
@@ -309,7 +309,7 @@ async fn read_until_end(
         }
         let Some(&waiting_for) = ends.ranges.first() else { break };
         let position = consumer.position(waiting_for.partition);
-        let records = poll(consumer, writer, &mut idle).await?;
+        let mut records = poll(consumer, writer, &mut idle).await?;
         // Crossing a gap is progress without records.
         if consumer.position(waiting_for.partition) != position {
             idle = Duration::ZERO;
@@ -330,11 +330,8 @@ async fn read_until_end(
             )));
         }
         ends.update(context, &records).await?;
-        for record in records {
-            if !writer.is_full() && ends.include(&record) {
-                writer.write(&record)?;
-            }
-        }
+        records.retain(|record| ends.include(record));
+        writer.write_all(client, &records).await?;
     }
     Ok(())
 }

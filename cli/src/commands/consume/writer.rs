@@ -1,9 +1,10 @@
 //! Writes consumed records to stdout, through a large buffer.
 
+use std::collections::HashMap;
 use std::io::{self, BufWriter, IsTerminal, StdoutLock, Write};
 
-use quorate::{ConsumedRecord, Unreadable};
-use quorate_views::RecordView;
+use quorate::{Client, ConsumedRecord, PartitionIndex, Unreadable};
+use quorate_views::{RecordLayout, RecordView};
 
 use crate::error::{Failure, warn};
 use crate::format::RecordFormat;
@@ -29,6 +30,8 @@ pub(crate) struct RecordWriter {
     pub(super) search: Option<Search>,
     out: BufWriter<StdoutLock<'static>>,
     fields: FieldCheck,
+    /// The arrival times of the records that were last [looked up](Self::look_up), by partition and offset.
+    arrivals: HashMap<(PartitionIndex, u64), i64>,
 }
 
 impl RecordWriter {
@@ -55,6 +58,7 @@ impl RecordWriter {
             search: None,
             out,
             fields,
+            arrivals: HashMap::new(),
         })
     }
 
@@ -67,6 +71,28 @@ impl RecordWriter {
     /// Whether all wanted records are written.
     pub(super) fn is_full(&self) -> bool {
         self.wanted == Some(0)
+    }
+
+    /// Looks up the arrival times of the records that are written next, if the format has them.
+    pub(super) async fn look_up(&mut self, client: &Client, records: &[ConsumedRecord]) -> Result<(), Failure> {
+        if !self.format.layout().is_some_and(RecordLayout::has_arrival) {
+            return Ok(());
+        }
+        self.arrivals.clear();
+        for records in records.chunk_by(|one, next| one.id() == next.id() && one.offset < next.offset) {
+            let offsets: Vec<u64> = records.iter().map(|record| record.offset).collect();
+            let times = client.arrival_times(records[0].id(), &offsets).await?;
+            let known =
+                records.iter().zip(times).filter_map(|(record, ms)| Some(((record.partition, record.offset), ms?)));
+            self.arrivals.extend(known);
+        }
+        Ok(())
+    }
+
+    /// Writes records until no more are wanted.
+    pub(super) async fn write_all(&mut self, client: &Client, records: &[ConsumedRecord]) -> Result<(), Failure> {
+        self.look_up(client, records).await?;
+        records.iter().try_for_each(|record| if self.is_full() { Ok(()) } else { self.write(record) })
     }
 
     pub(crate) fn write(&mut self, consumed: &ConsumedRecord) -> Result<(), Failure> {
@@ -86,9 +112,10 @@ impl RecordWriter {
         }
         let view = RecordView { topic: &self.topic, partition, offset, record };
         let format = if record.value.is_some() { &self.format } else { &self.tombstone_format };
+        let arrival_ms = self.arrivals.get(&(partition, offset)).copied();
         let written = match self.is_terminal {
-            true => format.write_readable(&view, &mut self.out),
-            false => format.write(&view, &mut self.out),
+            true => format.write_readable(&view, arrival_ms, &mut self.out),
+            false => format.write(&view, arrival_ms, &mut self.out),
         };
         written.map_err(Failure::Output)?;
         self.wanted = self.wanted.map(|wanted| wanted.saturating_sub(1));

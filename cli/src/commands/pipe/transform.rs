@@ -101,7 +101,8 @@ impl Transform<'_> {
             }
             input.last_start = input.bytes.len();
             if !self.has_lines() {
-                let written = self.format.write(&RecordView { topic, partition, offset, record }, &mut input.bytes);
+                let written =
+                    self.format.write(&RecordView { topic, partition, offset, record }, None, &mut input.bytes);
                 written.map_err(|error| ErrorKind::Fatal.because(error.to_string()))?;
                 continue;
             }

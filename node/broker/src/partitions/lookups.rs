@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use quorate_cluster_config::PartitionId;
-use quorate_log_engine::{RecordTime, TimedRecord};
+use quorate_log_engine::{Frame, RecordTime, TimedRecord};
 use quorate_node_cluster::Member;
 use quorate_protocol::{
-    ApiError, ArrivalRequest, ErrorCode, OffsetQuery, OffsetsRequest, OffsetsResponse, OpenTransaction,
-    PartitionTransactions, ProducerEpoch, Tiers, TimestampRequest,
+    ARRIVAL_TIMES_MAX, ApiError, ArrivalRequest, ArrivalTimesRequest, ErrorCode, OffsetQuery, OffsetsRequest,
+    OffsetsResponse, OpenTransaction, PartitionTransactions, ProducerEpoch, Tiers, TimestampRequest,
 };
 use quorate_raft::LookupError;
 use tokio::time::{Instant, timeout_at};
@@ -22,6 +22,9 @@ pub use quorate_raft::{EpochEnd, ProducerStatus};
 
 /// The size of each read of a lookup that crosses a gap.
 const GAP_READ_BYTES: usize = 64 << 10;
+/// The largest read of a lookup of arrival times, and the bytes after which it responds.
+const ARRIVAL_READ_BYTES: usize = 256 << 10;
+const ARRIVAL_LOOKUP_BYTES: usize = 8 << 20;
 
 /// Finds a record by its timestamp.
 pub async fn record_at(
@@ -115,6 +118,55 @@ pub async fn arrival_time(
         Ok(if fetched.frames.is_empty() { replica.read(first, 1).await? } else { fetched.frames })
     };
     Ok(with_deadline(id, read, deadline).await?.first().map(|frame| frame.leader_time_ms))
+}
+
+/// Looks up the arrival times of the first records of the request: as many as a bounded amount of reading finds.
+pub async fn arrival_times(
+    member: &Member,
+    ArrivalTimesRequest { partition: id, offsets, .. }: ArrivalTimesRequest,
+    deadline: Instant,
+) -> Result<Vec<Option<i64>>, ApiError> {
+    if offsets.len() > ARRIVAL_TIMES_MAX || !offsets.is_sorted() {
+        let message = format!("a request must have at most {ARRIVAL_TIMES_MAX} offsets, in ascending order");
+        return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+    }
+    let replica = find(member, id)?;
+    replica.check_leader().map_err(|error| errors::of_proposal(id, &error))?;
+    // A new leader may not know yet that a record is committed.
+    if offsets.last() >= Some(&replica.high_watermark()) {
+        confirmed_end(&replica, id, deadline).await?;
+    }
+    let read = async {
+        let mut times = Vec::new();
+        let mut read_bytes = 1;
+        let mut total_bytes = 0;
+        while let Some(&offset) = offsets.get(times.len()).filter(|_| total_bytes < ARRIVAL_LOOKUP_BYTES) {
+            if !(replica.log_start_offset()..replica.high_watermark()).contains(&offset) {
+                times.push(None);
+                continue;
+            }
+            let frames = replica.read(offset, read_bytes).await?;
+            let found = arrivals_in(&frames, &offsets[times.len()..]);
+            total_bytes += frames.iter().map(|frame| frame.payload.len()).sum::<usize>().max(GAP_READ_BYTES);
+            times.extend(if found.is_empty() { vec![None] } else { found });
+            // Reading ahead pays only if the next record is near, which those of one key rarely are.
+            let end = frames.last().map_or(offset, |last| last.next_offset);
+            let is_near = offsets.get(times.len()).is_some_and(|next| *next <= end.saturating_add(end - offset));
+            read_bytes = if is_near { ARRIVAL_READ_BYTES } else { 1 };
+        }
+        Ok(times)
+    };
+    with_deadline(id, read, deadline).await
+}
+
+/// Returns the arrival times of the offsets that lie before the end of the batches.
+fn arrivals_in(batches: &[Frame], offsets: &[u64]) -> Vec<Option<i64>> {
+    let arrival = |offset: &u64| {
+        let batch = batches.get(batches.partition_point(|batch| batch.next_offset <= *offset))?;
+        let is_inside = batch.stamp.is_some_and(|stamp| stamp.base_offset <= *offset);
+        Some((is_inside && batch.leader_time_ms != 0).then_some(batch.leader_time_ms))
+    };
+    offsets.iter().map_while(arrival).collect()
 }
 
 /// Looks up the last stable offset and the open transactions. They cover all appends and commits acknowledged before.

@@ -60,6 +60,9 @@ impl Condition {
         if matches!(field, Field::Topic | Field::Partition | Field::Offset | Field::Headers) {
             return Err("only key, header.NAME, timestamp_ms, value and its parts can be compared; select partitions and offsets by position".to_owned());
         }
+        if matches!(field, Field::TimestampUtc | Field::Arrival | Field::ArrivalUtc) {
+            return Err("this time cannot be compared; select a range of times with from and until".to_owned());
+        }
         let test = match rest.strip_prefix("=~").or_else(|| rest.strip_prefix("!~")).map(str::trim) {
             Some(operand) => {
                 let quoted =

@@ -9,6 +9,9 @@ pub(super) enum Field {
     Partition,
     Offset,
     Timestamp,
+    TimestampUtc,
+    Arrival,
+    ArrivalUtc,
     Key,
     Value,
     Headers,
@@ -51,6 +54,9 @@ impl Field {
             ("partition", true) => Self::Partition,
             ("offset", true) => Self::Offset,
             ("timestamp" | "timestamp_ms", true) => Self::Timestamp,
+            ("timestamp_utc", true) => Self::TimestampUtc,
+            ("arrival" | "arrival_ms", true) => Self::Arrival,
+            ("arrival_utc", true) => Self::ArrivalUtc,
             ("key", true) => Self::Key,
             ("value", true) => Self::Value,
             ("headers", true) => Self::Headers,
@@ -59,6 +65,11 @@ impl Field {
                 return Err(format!("a field can be at most {DEPTH_MAX} levels deep; use a regular expression"));
             }
             ("value", false) => Self::Member(names),
+            (time, true) if ["time", "date", "arriv"].iter().any(|start| time.starts_with(start)) => {
+                return Err(format!(
+                    "there is no field {time}; use timestamp_ms, timestamp_utc, arrival_ms, arrival_utc, or value.{time} for a part of a JSON value"
+                ));
+            }
             _ => {
                 let name = text[..text.len() - rest.len()].trim();
                 return Err(format!(

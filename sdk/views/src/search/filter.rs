@@ -1,4 +1,4 @@
-//! Record filters: a regular expression on the value, and conditions on fields.
+//! Record filters: a text, a regular expression on the value, and conditions on fields.
 
 use std::time::{Duration, Instant};
 
@@ -19,6 +19,8 @@ const SMALL_BYTES: usize = 4 << 10;
 #[derive(Clone, Debug, Default)]
 pub struct RecordFilter {
     regex: Option<Pattern>,
+    /// Text that is searched in all parts of a record.
+    text: Option<Pattern>,
     conditions: Vec<Condition>,
 }
 
@@ -50,7 +52,18 @@ impl RecordFilter {
         let mut conditions = conditions.iter().map(AsRef::as_ref).map(parse).collect::<Result<Vec<_>, _>>()?;
         conditions.sort_by_key(|condition| matches!(condition.field, Field::Member(_)));
         let compile = |text| parsed("regular expression", text, |text| Pattern::compile(text, &mut positions_left));
-        Ok(Self { regex: regex.map(compile).transpose()?, conditions })
+        Ok(Self { regex: regex.map(compile).transpose()?, text: None, conditions })
+    }
+
+    /// Also requires a text in the value, the key or a header, ignoring case.
+    ///
+    /// # Errors
+    /// A message that names the invalid part.
+    pub fn with_text(self, text: &str) -> Result<Self, String> {
+        let mut positions_left = POSITIONS_MAX;
+        let compile =
+            |text: &str| Pattern::compile(&format!("(?i){}", regex_syntax::escape(text)), &mut positions_left);
+        Ok(Self { text: Some(parsed("text", text, compile)?), ..self })
     }
 
     /// Applies the filter.
@@ -89,6 +102,11 @@ impl RecordFilter {
         {
             return Ok(Match::No);
         }
+        if let Some(text) = &self.text
+            && !is_anywhere(text, record, deadline)?
+        {
+            return Ok(Match::No);
+        }
         for condition in &self.conditions {
             if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
                 return Err(TooSlow);
@@ -100,4 +118,14 @@ impl RecordFilter {
         }
         Ok(Match::Yes)
     }
+}
+
+fn is_anywhere(pattern: &Pattern, record: &Record, deadline: Option<Instant>) -> Result<bool, TooSlow> {
+    let headers = record.headers.iter().flat_map(|header| [Some(header.key.as_bytes()), header.value.as_deref()]);
+    for part in [record.value.as_deref(), record.key.as_deref()].into_iter().chain(headers).flatten() {
+        if pattern.is_found(part, deadline)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

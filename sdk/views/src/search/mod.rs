@@ -16,7 +16,7 @@ mod tests;
 
 pub use filter::{Match, RecordFilter};
 pub use json::quote_json_value;
-pub use layout::{RecordLayout, write_headers};
+pub use layout::{RecordLayout, RecordRow, write_headers};
 pub use missing::NamedFields;
 
 /// The maximum size of a regular expression, a condition or a list of fields.
