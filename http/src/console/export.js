@@ -1,17 +1,8 @@
-// The Filter tab: skips pages without matches, and joins the pages of a search into one CSV file.
+// Joins the pages of a search into one CSV file.
 
 const BYTES_MAX = 512 * 2 ** 20;
 const link = document.getElementById("download");
 const status = document.getElementById("downloaded");
-const next = document.querySelector("#next[data-is-empty]");
-const timer = next && setTimeout(() => location.replace(next.href), 500);
-// Whoever uses the page stops the search.
-for (const event of ["pointerdown", "keydown"]) {
-  addEventListener(event, () => {
-    clearTimeout(timer);
-    if (next) stop();
-  }, { once: true });
-}
 
 /** @param {string | undefined} url @returns {Promise<{ file: Blob, notJson: number, missing: string }>} */
 async function download(url) {

@@ -7,6 +7,7 @@ const TURN_MS = 200;
 const AGAIN_MS = 1000;
 const REFUSAL_MS = 2000;
 const VALUE_MS = 10000;
+const POLL_MS = 30000;
 const SHOWN_SIGNS = 240;
 const SHOWN_BYTES = 24;
 
@@ -176,6 +177,57 @@ class Subscriber {
   }
 }
 
+/** Prepends the new matches of a search to the table. The node filters them, one page at a time. */
+class Poller {
+  constructor(button, query) {
+    this.button = button;
+    this.words = button.textContent;
+    this.seen = 0;
+    this.stopped = new AbortController();
+    button.textContent = 'Stop following';
+    table.replaceChildren();
+    this.poll(query);
+  }
+
+  async poll(query) {
+    let note = ' Interrupted: the node is busy or not responding. Trying again.';
+    let pause = AGAIN_MS;
+    try {
+      const answer = await fetch(`?${query}`, { signal: AbortSignal.any([this.stopped.signal, AbortSignal.timeout(POLL_MS)]) });
+      const page = new DOMParser().parseFromString(await answer.text(), 'text/html');
+      const problems = [...page.querySelectorAll('main .problem')].map((problem) => ` ${problem.textContent}`).join('');
+      const found = page.getElementById('found');
+      if (problems) note = problems;
+      if (found) {
+        const rows = [...page.getElementById('records').rows];
+        const isBehind = 'isBehind' in found.dataset;
+        query = found.dataset.followQuery;
+        note = `${isBehind ? ' More records are waiting.' : ''}${page.getElementById('observed').textContent}${problems}`;
+        if (isBehind && rows.length < FOUND_MAX && !problems) pause = 0;
+        this.seen += rows.length;
+        table.prepend(...rows.reverse());
+        while (table.rows.length > ROWS_MAX) table.lastElementChild.remove();
+      }
+    } catch {
+      if (this.stopped.signal.aborted) return;
+    }
+    this.say('Following', note);
+    this.again = setTimeout(() => this.poll(query), pause);
+  }
+
+  say(state, note) {
+    const said = `${state}: ${number(this.seen)} new ${this.seen === 1 ? 'match' : 'matches'}.${note}`;
+    if (progress.textContent !== said) progress.textContent = said;
+  }
+
+  stop() {
+    this.stopped.abort();
+    clearTimeout(this.again);
+    this.say('Stopped following', '');
+    this.button.textContent = this.words;
+  }
+}
+
 let stopped = null;
 
 /** Fetches search pages until there are enough matches, the search is complete, or the user stops it. */
@@ -220,7 +272,9 @@ if (button && table) {
     stopped?.abort();
     document.querySelector('#found nav').hidden = true;
     if (subscriber) subscriber.stop();
-    subscriber = subscriber ? null : new Subscriber(button);
+    const query = document.getElementById('found').dataset.followQuery;
+    if (subscriber) subscriber = null;
+    else subscriber = query ? new Poller(button, query) : new Subscriber(button);
   });
 }
 // The toggle event does not bubble.

@@ -12,6 +12,7 @@ use quorate::{
     TopicInfo, Undecodable, Unreadable, split_batches,
 };
 
+use super::Arrivals;
 use crate::{
     budget::{ReadersBudget, ReadersClaim},
     problem::Problem,
@@ -28,8 +29,16 @@ const CODEC: (usize, u8) = (22, 0b111);
 pub(crate) trait Sink: Send + 'static {
     /// Records of at least this size get their own buffer. Only those may be kept.
     const KEPT_RECORD_BYTES_MIN: usize = usize::MAX;
-    /// True if a record may take so long that even small batches must be decoded on another thread.
-    const IS_SLOW: bool = false;
+
+    /// Returns true if a record may take so long that even small batches must be decoded on another thread.
+    fn is_slow(&self) -> bool {
+        false
+    }
+
+    /// Returns the place for the arrival times of the next records, if the sink needs them.
+    fn arrivals(&mut self) -> Option<&mut Arrivals> {
+        None
+    }
 
     /// Takes the next record, unless `memory` denies what the sink would keep of it.
     fn add(&mut self, offset: u64, record: Record, memory: &mut Memory) -> Added;
@@ -114,7 +123,7 @@ pub(super) async fn decode<S: Sink>(
 ) -> Result<Decoded<S>, Problem> {
     let is_plain = |batch: Bytes| batch.get(CODEC.0).is_some_and(|attributes| attributes & CODEC.1 == 0);
     let is_light =
-        !S::IS_SLOW && batches.len() <= INLINE_BYTES_MAX && split_batches(batches.clone()).flatten().all(is_plain);
+        !sink.is_slow() && batches.len() <= INLINE_BYTES_MAX && split_batches(batches.clone()).flatten().all(is_plain);
     let mut memory = Memory { claim, fetched: batches.len(), decoding: 0, record: 0, kept: 0, denied: None };
     // Do not wait for a thread with batches that the claim does not cover.
     let is_covered = memory.reserve(0, 0);
@@ -198,10 +207,17 @@ impl Fetch<'_> {
 
     /// Passes records to `sink`. `expected` is the memory to claim in advance, in bytes.
     pub(crate) async fn run<S: Sink>(self, mut sink: S, mut expected: usize) -> Result<Fetched<S>, FetchError> {
-        let Self { budget, topic, partition, from, timeout, .. } = self;
+        let Self { budget, client, topic, partition, from, timeout, .. } = self;
+        let id = PartitionId { topic: topic.id, index: partition };
         loop {
             let claim = budget.claim(expected).await.map_err(FetchError::Problem)?;
-            let reading = self.read_raw();
+            let reading = async {
+                let (raw, end_offset) = self.read_raw().await?;
+                if let Some(arrivals) = sink.arrivals() {
+                    *arrivals = Arrivals::look_up(client, id, raw.batches.clone()).await?;
+                }
+                Ok((raw, end_offset))
+            };
             let read = match timeout {
                 Some(limit) => tokio::time::timeout(limit, reading).await.map_err(|_| {
                     FetchError::Problem(Problem::not_ready(format!("no leader responded within {limit:?}")))
@@ -213,7 +229,6 @@ impl Fetch<'_> {
             let decoded = decode(budget, claim, raw.batches, from, sink).await.map_err(FetchError::Problem)?;
             match decoded {
                 Decoded { count: 0, undecodable: Some(found), .. } => {
-                    let id = PartitionId { topic: topic.id, index: partition };
                     return Err(FetchError::Unreadable(Box::new(Unreadable::new(&topic.name, id, found))));
                 }
                 // The denied total exceeds the claim, so each attempt gets further.

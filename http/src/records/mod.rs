@@ -15,7 +15,9 @@
 
 mod advice;
 mod append;
+mod arrivals;
 mod body;
+mod criteria;
 mod cursor;
 mod decode;
 mod distribute;
@@ -49,14 +51,16 @@ use serde::Serialize;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 pub(crate) use {
+    arrivals::Arrivals,
     body::receive,
+    criteria::Criteria,
     cursor::PARTITIONS_MAX,
     fetch::{Added, Fetch, FetchError, Memory, Sink},
     keys::last_record,
     newest::last_before,
     position::{Position, resolve, unknown_partition},
     read::{held_back, removed, unreadable},
-    search::{PARAMETERS as SEARCH_PARAMETERS, search},
+    scan::RECORD_TIME,
     single::{Lookup, lookup},
     tail::Tails,
     transaction::SpareIds,

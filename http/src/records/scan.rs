@@ -8,9 +8,10 @@ use std::{
 
 use bytes::Bytes;
 use quorate::{Error, PartitionIndex, Record};
-use quorate_views::{Match, NamedFields, RecordFilter, RecordView};
+use quorate_views::{Match, NamedFields, RecordFilter, RecordLayout, RecordRow, RecordView};
 
 use super::{
+    Arrivals,
     cursor::Cursor,
     fetch::{Added, Fetch, FetchError, Memory, Sink},
     read::Gap,
@@ -20,34 +21,47 @@ use crate::{Shared, problem::Problem};
 /// The time after which a page ends. The node's rate limit for searches bounds the bytes that it reads meanwhile.
 const SCAN_TIME: Duration = Duration::from_secs(1);
 /// The longest search of one record.
-const RECORD_TIME: Duration = Duration::from_secs(1);
+pub(crate) const RECORD_TIME: Duration = Duration::from_secs(1);
 pub(super) const READ_BYTES: usize = 1 << 20;
 /// The size after which a page takes no further row, and the size of the largest row.
 const PAGE_BYTES_MAX: usize = 8 << 20;
 const ROW_BYTES_MAX: usize = 16 << 20;
 
-/// A function that writes a record as a row.
-pub(super) type WriteRow = Box<dyn Fn(&RecordView<'_>, &mut dyn Write) -> io::Result<()> + Send + Sync>;
+/// The format of the rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Format {
+    Json,
+    Csv,
+}
+
+impl Format {
+    fn write(self, row: RecordRow<'_>, out: &mut impl Write) -> io::Result<()> {
+        match self {
+            Self::Json => row.write_json(out),
+            Self::Csv => row.write_csv(out),
+        }
+    }
+}
 
 /// What a search selects, and how it writes that.
 pub(super) struct Selection {
     pub(super) topic: String,
     pub(super) filter: RecordFilter,
-    pub(super) write: WriteRow,
+    pub(super) layout: RecordLayout,
+    pub(super) format: Format,
     /// The fields that earlier pages have found.
     pub(super) fields: NamedFields,
 }
 
 /// The matches of one page.
 #[derive(Default)]
-pub(crate) struct Matches {
+pub(super) struct Matches {
     /// The text of the rows, in parts that hold their memory.
-    pub(crate) parts: Vec<Bytes>,
-    pub(crate) rows: usize,
-    pub(crate) scanned: u64,
-    pub(crate) not_json: u64,
+    pub(super) parts: Vec<Bytes>,
+    pub(super) rows: usize,
+    pub(super) not_json: u64,
     /// The fields that this page and the earlier ones have found.
-    pub(crate) fields: NamedFields,
+    pub(super) fields: NamedFields,
     bytes: usize,
 }
 
@@ -84,6 +98,7 @@ pub(super) async fn scan(
                 not_json: 0,
                 fields: page.fields.clone(),
                 too_slow_at: None,
+                arrivals: Arrivals::default(),
             };
             let budget = if page.parts.is_empty() { fetch.budget } else { &with_short_timeout };
             let fetched = match (Fetch { budget, partition, from, ..fetch }).run(rows, 2 * READ_BYTES).await {
@@ -99,7 +114,7 @@ pub(super) async fn scan(
                 Err(FetchError::Client(error)) => return Err(error.into()),
                 Err(FetchError::Problem(problem)) => return Err(problem),
             };
-            let Rows { offsets, mut text, count, scanned, not_json, fields, too_slow_at, .. } = fetched.decoded.sink;
+            let Rows { offsets, mut text, count, not_json, fields, too_slow_at, .. } = fetched.decoded.sink;
             let reached = match fetched.decoded.is_complete {
                 true if fetch.key.is_some() && fetched.next_offset >= fetched.end_offset => end,
                 true => fetched.next_offset.min(end),
@@ -123,7 +138,7 @@ pub(super) async fn scan(
             next.set(partition, reached);
             page.fields = fields;
             (page.rows, page.bytes) = (page.rows + count, page.bytes + text.len());
-            (page.scanned, page.not_json) = (page.scanned + scanned, page.not_json + not_json);
+            page.not_json += not_json;
             text.shrink_to_fit();
             page.parts.extend((count > 0).then(|| fetched.decoded.claim.hold(text.into())));
             // Only the first read waits long for a leader or the archive.
@@ -149,17 +164,24 @@ struct Rows {
     fields: NamedFields,
     /// The offset of the record for which the filter has run out of time.
     too_slow_at: Option<u64>,
+    arrivals: Arrivals,
 }
 
 impl Sink for Rows {
-    const IS_SLOW: bool = true;
+    fn is_slow(&self) -> bool {
+        true
+    }
+
+    fn arrivals(&mut self) -> Option<&mut Arrivals> {
+        self.selection.layout.has_arrival().then_some(&mut self.arrivals)
+    }
 
     fn add(&mut self, offset: u64, record: Record, memory: &mut Memory) -> Added {
         if offset >= self.offsets.end {
             self.offsets.start = self.offsets.end;
             return Added::Last;
         }
-        let Selection { topic, filter, write, .. } = &*self.selection;
+        let Selection { topic, filter, layout, format, .. } = &*self.selection;
         let found = filter.check_within(&record, RECORD_TIME);
         if found == Match::TooSlow {
             self.too_slow_at = Some(offset);
@@ -167,14 +189,16 @@ impl Sink for Rows {
         }
         self.fields.observe(&record, Some(RECORD_TIME));
         if found == Match::Yes {
-            let (view, mut size) = (RecordView { topic, partition: self.partition, offset, record: &record }, Size(0));
-            if write(&view, &mut size).is_err() {
+            let view = RecordView { topic, partition: self.partition, offset, record: &record };
+            let row = layout.row(&view, self.arrivals.of(offset));
+            let mut size = Size(0);
+            if format.write(row, &mut size).is_err() {
                 return Added::Last;
             }
             if !memory.keep(size.0) {
                 return Added::Rejected;
             }
-            self.count += usize::from(write(&view, &mut self.text).is_ok());
+            self.count += usize::from(format.write(row, &mut self.text).is_ok());
         }
         (self.offsets.start, self.scanned) = (offset + 1, self.scanned + 1);
         self.not_json += u64::from(found == Match::NotJson);

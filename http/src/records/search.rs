@@ -7,16 +7,17 @@ use axum::{
 use bytes::Bytes;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use quorate::{Isolation, TimeKind, TopicInfo, partition_of_key};
-use quorate_views::{NamedFields, RecordFilter, RecordLayout};
+use quorate_views::{NamedFields, RecordLayout};
 
 use super::{
+    Criteria,
     cursor::Cursor,
     fetch::Fetch,
     get::ReadOptions,
     keys,
     page::RECORDS_MAX,
     position::{self, Position},
-    scan::{Matches, READ_BYTES, Selection, WriteRow, scan},
+    scan::{Format, Matches, READ_BYTES, Selection, scan},
     stream::{limited, send_all},
     tags::Tags,
 };
@@ -29,7 +30,7 @@ use crate::{
 
 const TRANSACTION_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 /// The parameters that make a read a search.
-pub(crate) const PARAMETERS: [&str; 7] = ["grep", "where", "until", "fields", "format", "json_values", "found"];
+pub(super) const PARAMETERS: [&str; 8] = ["text", "grep", "where", "until", "fields", "format", "json_values", "found"];
 /// The characters that are encoded in the names of a header's list, besides those that are not ASCII.
 const IN_LIST: &AsciiSet = &CONTROLS.add(b',').add(b'%');
 
@@ -37,13 +38,15 @@ const IN_LIST: &AsciiSet = &CONTROLS.add(b',').add(b'%');
 #[into_params(parameter_in = Query)]
 #[expect(dead_code, reason = "only for the OpenAPI document")]
 pub(super) struct Parameters {
+    /// A text that the value, the key or a header must contain, ignoring case
+    text: Option<String>,
     /// A regular expression that the value must match
     grep: Option<String>,
     /// A condition such as `value.user.name=alice`, on `key`, `header.NAME`, `timestamp_ms`, `value` or a part of it. `=~` and `!~` take a regular expression
     r#where: Option<Vec<String>>,
     /// The position before which the search ends, in the notation of `from`. Default: `last`
     until: Option<String>,
-    /// The fields to return, such as `offset,key,value.user.name`
+    /// The fields to return, such as `offset,arrival_utc,key,value.user.name`
     fields: Option<String>,
     /// `json` (default) or `csv`
     format: Option<String>,
@@ -54,21 +57,21 @@ pub(super) struct Parameters {
 }
 
 /// One page of a search.
-pub(crate) struct SearchPage {
-    pub(crate) matches: Matches,
+struct SearchPage {
+    matches: Matches,
     /// The number of offsets that are left to scan.
-    pub(crate) left: u64,
-    pub(crate) next_url: String,
+    left: u64,
+    next_url: String,
     cursor: Cursor,
 }
 
-pub(crate) async fn search(
+async fn search(
     shared: &Shared,
     caller: &Caller,
     topic: &TopicInfo,
     key: Option<&Bytes>,
     (uri, query): (&Uri, &Query),
-    (write, rows_default): (WriteRow, usize),
+    (layout, format): (RecordLayout, Format),
 ) -> Result<SearchPage, Problem> {
     let client = &caller.client;
     let ReadOptions { partition, from, limit, isolation, .. } =
@@ -106,13 +109,12 @@ pub(crate) async fn search(
         _ => partitions.clone(),
     };
     let mut next = position::resolve(budget, client, topic, &partitions, from, isolation).await?;
-    let turn = shared.searches.turn().await?;
-    // A large regular expression takes long to compile. That keeps the turn, also if the client disconnects.
-    let regex = query.text("grep")?.map(str::to_owned);
-    let compiled = tokio::task::spawn_blocking(move || (RecordFilter::new(regex.as_deref(), &conditions), turn)).await;
-    let (filter, _turn) = compiled.map_err(|error| Problem::internal(error.to_string()))?;
-    let filter = filter.map_err(Problem::malformed)?;
-    let layout = RecordLayout::new(query.text("fields")?, false).map_err(Problem::malformed)?;
+    let criteria = Criteria {
+        text: query.text("text")?.map(str::to_owned),
+        regex: query.text("grep")?.map(str::to_owned),
+        conditions,
+    };
+    let (filter, _turn) = criteria.compile(&shared.searches).await?;
     let mut fields = NamedFields::new(Some(&filter), Some(&layout));
     fields.resume(query.text("found")?.unwrap_or_default());
     let found_before = fields.progress();
@@ -129,8 +131,8 @@ pub(crate) async fn search(
     };
     let fetch =
         Fetch { budget, client, topic, partition: 0, from: 0, isolation, key, bytes: READ_BYTES, timeout: None };
-    let selection = Selection { topic: topic.name.to_string(), filter, write, fields };
-    let matches = scan(shared, fetch, selection, (&mut next, &ends), limit.unwrap_or(rows_default)).await?;
+    let selection = Selection { topic: topic.name.to_string(), filter, layout, format, fields };
+    let matches = scan(shared, fetch, selection, (&mut next, &ends), limit.unwrap_or(RECORDS_MAX)).await?;
     let matches = matches.map_err(|gap| gap.problem(next.clone(), |cursor| url(cursor, &found_before)))?;
     let left_in = |index: &u32| ends.get(*index)?.checked_sub(next.get(*index)?).filter(|left| *left > 0);
     let (left, current) =
@@ -177,18 +179,12 @@ pub(super) async fn respond(
 ) -> Result<Response, Problem> {
     let has_json_values = query.flag("json_values")?;
     let layout = RecordLayout::new(query.text("fields")?, has_json_values).map_err(Problem::malformed)?;
-    let (kind, head, write): (_, _, WriteRow) = match query.text("format")? {
-        None | Some("json") => {
-            ("application/x-ndjson", None, Box::new(move |view, mut out| layout.write_json(view, &mut out)))
-        }
-        Some("csv") if !has_json_values => (
-            "text/csv; charset=utf-8",
-            Some(layout.csv_header()),
-            Box::new(move |view, mut out| layout.write_csv(view, &mut out)),
-        ),
+    let (format, kind, head) = match query.text("format")? {
+        None | Some("json") => (Format::Json, "application/x-ndjson", None),
+        Some("csv") if !has_json_values => (Format::Csv, "text/csv; charset=utf-8", Some(layout.csv_header())),
         Some(_) => return Err(Problem::malformed("format must be json, or csv without json_values")),
     };
-    let is_filtered = ["grep", "where"].iter().any(|name| query.bytes(name).is_some())
+    let is_filtered = ["text", "grep", "where"].iter().any(|name| query.bytes(name).is_some())
         || query.text("by")? == Some("timestamp") && query.bytes("until").is_some();
     // As in a plain read, only a client that has seen the key's history gets a tag with which it could append.
     let (tags, last_offset) = match key.filter(|_| !is_filtered) {
@@ -200,7 +196,7 @@ pub(super) async fn respond(
         None => (Tags::default(), None),
     };
     let SearchPage { matches, left, next_url, cursor } =
-        search(shared, caller, topic, key, (uri, query), (write, RECORDS_MAX)).await?;
+        search(shared, caller, topic, key, (uri, query), (layout, format)).await?;
     let reached = key.and_then(|key| cursor.get(partition_of_key(key, topic.config.partitions)));
     let tag = keys::entity_tag(last_offset.filter(|last| Some(*last) < reached));
     let missing = Vec::from_iter(matches.fields.missing().map(|name| utf8_percent_encode(name, IN_LIST).to_string()));

@@ -3,11 +3,13 @@
 use quorate::{Grant, Name, TopicConfig, TopicOptionChanges};
 
 use crate::{
+    console_records::{link, shown},
     records::{NDJSON, name},
     support::Api,
 };
 
 const RECORDS: &str = "/v1/topics/logs/records";
+const PAGE: &str = "/console/topics/logs";
 
 /// The timestamps descend, and record 10 is not JSON.
 async fn start() -> Api {
@@ -75,17 +77,19 @@ async fn the_pages_of_a_search_have_each_match_once() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_console_filters_and_shows_the_current_value_of_a_key() {
     let api = start().await;
-    let page = api
-        .get("/console/topics/logs/filter?where=value.n%3E3%0D%0Akey%3Dk0&grep=&from=&by=timestamp&fields=value.text")
-        .await;
+    let page =
+        api.get(&format!("{PAGE}?where=value.n%3E3%0D%0Akey%3Dk0&grep=&from=&by=timestamp&fields=value.text")).await;
     assert!(
         page.text().contains("2 found") && page.text().contains("&lt;b&gt;") && !page.text().contains("<b>"),
         "{}",
         page.text()
     );
-    let later = api.get("/console/topics/logs/filter?where=value.n%3E3&not_json=2").await;
-    assert!(later.text().contains("Not JSON so far: 3 values"), "{}", later.text());
-    assert_eq!(api.get("/console/topics/logs/filter?where=n").await.status, 400);
+    assert!(!page.text().contains("not JSON"), "only the records of k0 are parsed");
+    assert!(api.get(&format!("{PAGE}?q=value.n%3E3")).await.text().contains("Some values are not JSON"));
+    for query in ["where=n", "q=value.n=>1", "q=1&from=2", "from=5&until=4", "partition=x", "fields=time"] {
+        assert_eq!(api.get(&format!("{PAGE}?{}", query.replace('>', "%3E"))).await.status, 400, "{query}");
+    }
+    assert_eq!(api.get(&format!("{PAGE}/filter?grep=a")).await.header("location"), format!("{PAGE}?grep=a"));
     api.post(&format!("{RECORDS}?key=k0&tombstone"), &[], "").await;
     assert!(api.get("/console/topics/logs?q=key:k0").await.text().contains("The key is deleted"));
     assert_eq!(api.get("/v1/topics/logs/storage").await.json()[1]["archived_bytes"], 0);
@@ -128,7 +132,7 @@ async fn a_field_that_no_page_has_found_is_named() {
         url = page.header("link")[1..].split_once('>').unwrap().0.to_owned();
     };
     assert_eq!(last.header("quorate-missing-fields"), "value.t%C3%A9xt");
-    let page = api.get("/console/topics/logs/filter?where=value.m%3E3").await;
+    let page = api.get(&format!("{PAGE}?where=value.m%3E3")).await;
     assert!(page.text().contains("No record has the field <bdi>value.m<"), "{}", page.text());
 }
 
@@ -140,4 +144,75 @@ async fn only_the_whole_history_of_a_key_has_its_tag() {
     assert!(!version.is_empty());
     assert_eq!([tag("?json_values").await, tag("?format=csv").await], [version.as_str(); 2]);
     assert_eq!([tag("?json_values&limit=1").await, tag("?where=value.n=9").await], [""; 2]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_download_of_the_console_has_the_records_of_its_page() {
+    let api = start().await;
+    api.post(&format!("{RECORDS}?key=k1"), &[], r#"{"name":"M\u00fcller"}"#).await;
+    for (query, count) in [
+        ("", 12),
+        ("q=m%C3%9Cller", 1),
+        ("q=K2", 3),
+        ("q=key:k1&where=value.n%3E1", 2),
+        ("q=value.n%3C5&grep=[1-9],", 4),
+        ("q=@1700000000008&where=value.n%3E0", 2),
+        ("from=@1700000000003&until=@1700000000006", 3),
+        ("q=b&from=@-1h&until=last&by=arrival", 10),
+        ("until=@1700000000006&by=arrival", 0),
+        ("q=key:k0&from=1&until=first", 0),
+    ] {
+        let page = api.get(&format!("{PAGE}?{query}")).await;
+        let mut listed = shown(&page);
+        listed.sort_unstable();
+        let csv = api.get(&link(&page, "Download CSV").unwrap()).await;
+        let place = |row: &str| {
+            let mut cells = row.split(',');
+            (cells.next().unwrap().parse().unwrap(), cells.next().unwrap().parse().unwrap())
+        };
+        assert_eq!(csv.status, 200, "{query}: {}", csv.text());
+        assert_eq!(listed, csv.text().lines().skip(1).map(place).collect::<Vec<_>>(), "{query}");
+        assert_eq!(listed.len(), count, "{query}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_search_is_followed_from_the_end() {
+    let api = start().await;
+    let next = |page: &str| {
+        let query = page.split_once("data-follow-query=\"").unwrap().1.split_once('"').unwrap().0;
+        format!("{PAGE}?{}", query.replace("&amp;", "&"))
+    };
+    let mut page = api.get(&format!("{PAGE}?q=text")).await;
+    for (appended, count) in [("text before", 0), ("other", 0), ("text", 1), ("other", 0)] {
+        api.post(RECORDS, &[], appended).await;
+        page = api.get(&next(page.text())).await;
+        assert_eq!(shown(&page).len(), count, "{appended}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn searches_and_the_console_have_arrival_times() {
+    let api = start().await;
+    let now_ms = || std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64;
+    let mut windows = Vec::new();
+    for _ in 0..3 {
+        tokio::time::sleep(std::time::Duration::from_millis(2)).await;
+        let before = now_ms();
+        api.post(RECORDS, &[NDJSON], r#"{"key":"late","value":"","timestamp_ms":-1}"#).await;
+        windows.push(before..=now_ms());
+    }
+    for path in [format!("{RECORDS}?where=key=late&"), "/v1/topics/logs/keys/late/records?".to_owned()] {
+        let found = api.get(&format!("{path}fields=partition,offset,arrival_ms,arrival_utc,timestamp_utc")).await;
+        assert_eq!(found.text().lines().count(), 3);
+        for (line, window) in found.text().lines().zip(&windows) {
+            let row: serde_json::Value = serde_json::from_str(line).unwrap();
+            assert!(window.contains(&row["arrival_ms"].as_u64().unwrap()) && row["timestamp_utc"].is_null(), "{row}");
+            let time = row["arrival_utc"].as_str().unwrap();
+            let record = format!("{PAGE}/records/{}/{}", row["partition"], row["offset"]);
+            for page in [record, format!("{PAGE}?q=key:late&fields=arrival_utc")] {
+                assert!(api.get(&page).await.text().contains(time), "{page}");
+            }
+        }
+    }
 }

@@ -26,7 +26,7 @@ class Features(Case):
         until(lambda: json.loads(cluster.ask("/v1/topics/events/storage"))[0]["archived_bytes"], "records leave the disk", 120)
 
     def test_a_download_has_the_matches_of_all_pages(self):
-        self.open("/console/topics/events/filter?where=value.n>0&fields=value.n,value.user.name")
+        self.open("/console/topics/events?where=value.n>0&fields=value.n,value.user.name")
         with tempfile.TemporaryDirectory() as directory:
             self.browser.command("Browser.setDownloadBehavior", behavior="allow", downloadPath=directory)
             self.browser.press("Download CSV")
@@ -45,7 +45,7 @@ class Features(Case):
             "/console/backup": "whole",
             "/console/topics/events?q=key:order-7": "Current value",
             "/console/topics/events/partitions": "Only in the archive",
-            "/console/topics/events/filter?where=value.n<3&until=100&fields=key,value.user.name,value.note": "3 found",
+            "/console/topics/events?where=value.n<3&until=100&fields=key,value.user.name,value.note": "3 found",
         }
         with subprocess.Popen(command, env=cluster.environment, stdin=subprocess.PIPE, bufsize=0) as producer:
             producer.stdin.write(b"first record\n")

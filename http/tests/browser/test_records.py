@@ -140,6 +140,17 @@ class Records(Case):
         self.assertTrue(sources)
         self.assertEqual([source for source in sources if re.search("PreEscaped|(inner|outer|Adjacent)HTML", source.read_text())], [])
 
+    def test_a_search_is_followed_and_skips_no_match(self):
+        self.cluster.create("filtered")
+        self.open("/console/topics/filtered?q=value.n>0&fields=value.n")
+        self.browser.press("Follow")
+        self.browser.says("Following: 0 new matches")
+        self.cluster.produce("filtered", [f'{{"n":{number}}}' for number in range(-1_000, 121)])
+        self.browser.says("Following: 120 new matches.")
+        self.assertEqual(self.browser.run("return document.getElementById('records').rows.length"), 120)
+        self.browser.press("Stop following")
+        self.browser.says("Stopped following")
+
     def test_follow_counts_what_it_leaves_out(self):
         self.follow("fast")
         self.cluster.produce("fast", [f"record {number}" for number in range(5_000)])

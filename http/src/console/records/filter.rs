@@ -1,138 +1,64 @@
-//! Record filters for searches, and the location of a match.
+//! The selection of the records of a page, and of their columns.
 
-use std::ops::Range;
+use std::ops::RangeInclusive;
 
 use quorate::Record;
+use quorate_views::{Match, NamedFields, RecordFilter, RecordLayout, RecordView};
 
-/// A record filter.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Filter {
-    /// All of them.
-    All,
-    /// Those with this timestamp or a later one.
-    Since(i64),
-    /// Those with this key, exactly.
-    Key(Vec<u8>),
-    /// Those with this text in their key, value or headers, ignoring ASCII case.
-    Text(Vec<u8>),
+use super::{hit::Hit, row::Row};
+use crate::records::RECORD_TIME;
+
+/// What a page shows.
+#[derive(Debug)]
+pub(super) struct Filter {
+    pub(super) topic: String,
+    pub(super) key: Option<String>,
+    pub(super) timestamps: Option<RangeInclusive<i64>>,
+    /// The text, the regular expression and the conditions.
+    pub(super) criteria: Option<RecordFilter>,
+    /// The text that is highlighted.
+    pub(super) text: Option<String>,
+    /// The columns in place of key and value.
+    pub(super) columns: Option<RecordLayout>,
 }
 
-/// The location of a match.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Hit {
-    /// The record matches as a whole.
-    Whole,
-    Key(Range<usize>),
-    Value(Range<usize>),
-    /// In the header with this number: in its name or in its value.
-    Header(usize),
+/// What may explain why a search finds less than expected.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Observed {
+    pub(super) fields: NamedFields,
+    pub(super) has_non_json: bool,
+}
+
+impl Observed {
+    pub(super) fn merge(&mut self, other: &Self) {
+        self.fields.resume(&other.fields.progress());
+        self.has_non_json |= other.has_non_json;
+    }
 }
 
 impl Filter {
-    pub(super) fn find(&self, record: &Record) -> Option<Hit> {
-        match self {
-            Self::All => Some(Hit::Whole),
-            Self::Since(ms) => (record.timestamp_ms >= *ms).then_some(Hit::Whole),
-            Self::Key(key) => (record.key.as_deref() == Some(key.as_slice())).then_some(Hit::Whole),
-            Self::Text(text) => {
-                let within = |bytes: Option<&[u8]>| bytes.and_then(|bytes| find(bytes, text));
-                if let Some(hit) = within(record.value.as_deref()) {
-                    return Some(Hit::Value(hit));
-                }
-                if let Some(hit) = within(record.key.as_deref()) {
-                    return Some(Hit::Key(hit));
-                }
-                let mut headers = record.headers.iter();
-                let has_it = |header: &quorate::Header| {
-                    within(Some(header.key.as_bytes())).is_some() || within(header.value.as_deref()).is_some()
-                };
-                headers.position(has_it).map(Hit::Header)
-            }
+    pub(super) fn selects_all(&self) -> bool {
+        self.key.is_none() && self.timestamps.is_none() && self.criteria.is_none()
+    }
+
+    pub(super) fn check(&self, record: &Record, observed: &mut Observed) -> Match {
+        let has_key = self.key.as_ref().is_none_or(|key| record.key.as_deref() == Some(key.as_bytes()));
+        if !has_key || self.timestamps.as_ref().is_some_and(|range| !range.contains(&record.timestamp_ms)) {
+            return Match::No;
         }
+        let found = self.criteria.as_ref().map_or(Match::Yes, |criteria| criteria.check_within(record, RECORD_TIME));
+        observed.fields.observe(record, Some(RECORD_TIME));
+        observed.has_non_json |= found == Match::NotJson;
+        found
     }
-}
 
-/// The longest term for the naive search. On repetitive values, longer terms would make it up to a thousand times
-/// slower.
-const SHORT_BYTES: usize = 32;
-
-fn find(bytes: &[u8], text: &[u8]) -> Option<Range<usize>> {
-    if text.len() > SHORT_BYTES {
-        return find_long(bytes, text);
-    }
-    let (first, rest) = text.split_first()?;
-    let is_here = |window: &[u8]| match window.split_first() {
-        Some((begin, end)) => begin.eq_ignore_ascii_case(first) && end.eq_ignore_ascii_case(rest),
-        None => false,
-    };
-    bytes.windows(text.len()).position(is_here).map(|at| at..at + text.len())
-}
-
-/// Knuth-Morris-Pratt search, which never backtracks in `bytes`.
-fn find_long(bytes: &[u8], text: &[u8]) -> Option<Range<usize>> {
-    if bytes.len() < text.len() {
-        return None;
-    }
-    // For each prefix of the text, the length of its longest border.
-    let (mut borders, mut matched) = (vec![0], 0);
-    for byte in text.iter().skip(1) {
-        matched = matched_with(text, &borders, matched, *byte);
-        borders.push(matched);
-    }
-    matched = 0;
-    for (at, byte) in bytes.iter().enumerate() {
-        matched = matched_with(text, &borders, matched, *byte);
-        if matched == text.len() {
-            return Some(at + 1 - matched..at + 1);
+    pub(super) fn row(&self, partition: u32, offset: u64, record: &Record, arrival_ms: Option<i64>) -> Row {
+        let hit = self.text.as_ref().map_or(Hit::Whole, |text| Hit::of(text, record));
+        let row = Row::of(partition, offset, record, hit);
+        let view = RecordView { topic: &self.topic, partition, offset, record };
+        match &self.columns {
+            Some(columns) => row.with_cells(columns.row(&view, arrival_ms)),
+            None => row,
         }
-    }
-    None
-}
-
-/// Returns the matched length after one more byte.
-fn matched_with(text: &[u8], borders: &[usize], mut matched: usize, byte: u8) -> usize {
-    while matched > 0 && !text[matched].eq_ignore_ascii_case(&byte) {
-        matched = borders[matched - 1];
-    }
-    matched + usize::from(text[matched].eq_ignore_ascii_case(&byte))
-}
-
-#[cfg(test)]
-mod tests {
-    use quorate::Header;
-
-    use super::*;
-
-    fn record() -> Record {
-        let mut record = Record::new("{\"state\":\"Paid\"}", 0).with_key("order-17");
-        record.headers.push(Header { key: "trace".to_owned(), value: Some("ab12".into()) });
-        record.headers.push(Header { key: "empty".to_owned(), value: None });
-        record
-    }
-
-    #[test]
-    fn a_text_is_found_wherever_it_is() {
-        let find = |text: &str| Filter::Text(text.as_bytes().to_vec()).find(&record());
-        assert_eq!(find("paid"), Some(Hit::Value(10..14)));
-        assert_eq!(find("ORDER"), Some(Hit::Key(0..5)));
-        assert_eq!(find("AB12"), Some(Hit::Header(0)));
-        assert_eq!(find("empty"), Some(Hit::Header(1)));
-        assert_eq!(find("lost"), None);
-    }
-
-    #[test]
-    fn a_long_text_is_found_among_its_own_beginnings() {
-        let text = format!("{}b", "ab".repeat(20));
-        let value = format!("{}B{}", "aB".repeat(50), "ab".repeat(50));
-        assert_eq!(find(value.as_bytes(), text.as_bytes()), Some(60..101));
-        assert_eq!(find("ab".repeat(50).as_bytes(), text.as_bytes()), None);
-        assert_eq!(find(b"ab", text.as_bytes()), None);
-    }
-
-    #[test]
-    fn a_key_counts_as_a_whole() {
-        let find = |key: &str| Filter::Key(key.as_bytes().to_vec()).find(&record());
-        assert_eq!((find("order-17"), find("order-1"), find("Order-17")), (Some(Hit::Whole), None, None));
-        assert_eq!(Filter::Key(Vec::new()).find(&Record::new("no key", 0)), None);
     }
 }

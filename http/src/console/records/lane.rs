@@ -157,7 +157,7 @@ impl Lane {
     }
 
     /// Returns the position at which the next page starts.
-    fn place(&self, walk: Walk) -> (u32, u64) {
+    pub(super) fn place(&self, walk: Walk) -> (u32, u64) {
         let offset = match (walk, self.rows.front()) {
             (Walk::Back, Some(row)) => row.offset + 1,
             (Walk::Back, None) => self.left.end,

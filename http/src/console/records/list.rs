@@ -1,24 +1,26 @@
 //! The Records tab of a topic: the newest records, or the results of a search.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use axum::{
-    extract::{Path, State},
+    extract::{Path, RawQuery, State},
     http::StatusCode,
     response::Response,
 };
 use maud::{Markup, html};
 use quorate::{PartitionIndex, TimeKind, TopicInfo, TopicName, Unreadable};
-use quorate_views::open_transactions;
+use quorate_views::{NamedFields, open_transactions};
 
 use super::{
     cursor::Cursor,
+    filter::{Filter, Observed},
+    form::form,
     lane::Walk,
-    paths,
     plan::{Begin, Plan},
+    request::Request,
     row,
     scan::{Found, PAGE, Scan},
-    search::{self, Search},
+    search::Search,
 };
 use crate::{
     Shared,
@@ -63,23 +65,44 @@ pub(super) async fn show(
         (form(&topic, &fields, may_write))
         (found)
         script type="module" src=(assets::FOLLOW.path) {}
+        script type="module" src=(assets::EXPORT.path) {}
     };
     let mut page = topics::page(&caller, &topic.name, Tab::Records, content);
     *page.status_mut() = status;
     page
 }
 
+/// Serves the links to searches that earlier versions have issued.
+pub(super) async fn redirect(caller: Caller, Path(topic): Path<String>, RawQuery(query): RawQuery) -> Response {
+    let page = named(&topic).map(|topic| layout::go_to(&format!("{}?{}", address(&topic), query.unwrap_or_default())));
+    layout::page_or_problem(&caller, Section::Topics, page)
+}
+
 async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fields) -> Result<Markup, Problem> {
-    let line = fields.get("q");
-    let search = search::parse(line, now_ms()).map_err(Problem::malformed)?;
-    let by = search::time_kind(fields).map_err(Problem::malformed)?;
-    let in_all = fields.raw("all").is_some();
-    let is_search = matches!(search, Search::Key(_) | Search::Text(_));
-    let _turn = if is_search { Some(shared.searches.turn().await?) } else { None };
+    let request = Request::read(topic, fields, now_ms())?;
+    let is_search = request.is_search();
     let begin = begin(fields)?;
     let is_first_page = begin == Begin::Search;
+    let compiled = match is_search || request.columns.is_some() {
+        true => Some(request.criteria.clone().compile(&shared.searches).await?),
+        false => None,
+    };
+    let (criteria, _turn) = compiled.unzip();
+    let wanted = Filter {
+        topic: topic.name.to_string(),
+        key: request.key().map(str::to_owned),
+        timestamps: request.timestamps(matches!(begin, Begin::Older(_))),
+        criteria: criteria.filter(|_| request.has_criteria()),
+        text: request.criteria.text.clone(),
+        columns: request.columns.clone(),
+    };
+    let mut observed = Observed {
+        fields: NamedFields::new(wanted.criteria.as_ref(), wanted.columns.as_ref()),
+        has_non_json: fields.get("not_json") == "true",
+    };
+    observed.fields.resume(fields.get("found"));
     let (plan, mut open) = tokio::join!(
-        Plan::new(&caller.client, topic, &search, in_all, by, begin),
+        Plan::new(caller, topic, &request, begin),
         open_transactions(&caller.client, topic, &topic.partitions, caller.host.extended(TRANSACTIONS_TIMEOUT))
     );
     let plan = plan?;
@@ -87,36 +110,50 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
         open.first_offset <= open.last_stable_offset && plan.lanes.iter().any(|lane| lane.partition == open.partition)
     });
     let older = if plan.walk == Walk::Forward { plan.older(topic) } else { None };
-    let Plan { walk, wanted, lanes, before } = plan;
-    let budget = &caller.read_bytes;
+    let Plan { walk, lanes, before } = plan;
     let options = caller.client.topic_options(topic).await?;
-    let (is_compacted, client, throttle) = (options.is_compacted(), &caller.client, &shared.searches);
-    let indexed_key = match &search {
-        Search::Key(key) if options.has_key_index() && !in_all => Some(key.clone().into()),
-        _ => None,
-    };
-    let current = match &search {
-        Search::Key(key) if is_first_page && !in_all && (indexed_key.is_some() || is_compacted) => {
-            super::key::current(caller, topic, &key.clone().into()).await
+    let is_compacted = options.is_compacted();
+    let own_key = request.key().filter(|_| request.is_in_partition_of_key()).map(|key| key.to_owned().into());
+    let current = match &own_key {
+        Some(key) if is_first_page && (options.has_key_index() || is_compacted) => {
+            super::key::current(caller, topic, key).await
         }
         _ => html! {},
     };
-    let scan = Scan { budget, client, topic, walk, wanted: &wanted, indexed_key: indexed_key.as_ref(), throttle };
-    let found = scan.page(lanes, &Cursor { has_gaps: before.has_gaps || is_compacted, ..before }).await;
-    let address = |name: &str, cursor: &Cursor| {
-        let (all, by) = (if in_all { "&all" } else { "" }, if by == TimeKind::Arrival { "&by=arrival" } else { "" });
-        paths::search(&topic.name, line, &format!("{all}{by}&{name}={cursor}"))
+    let scan = Scan {
+        budget: &caller.read_bytes,
+        client: &caller.client,
+        topic,
+        walk,
+        wanted: Arc::new(wanted),
+        observed: observed.into(),
+        indexed_key: own_key.as_ref().filter(|_| options.has_key_index()),
+        throttle: &shared.searches,
     };
-    let is_one_place = matches!(search, Search::Offset { partition: None, .. }) && topic.config.partitions > 1;
+    let found = scan.page(lanes, &Cursor { has_gaps: before.has_gaps || is_compacted, ..before }).await;
+    let query = |name: &str, cursor: &Cursor| {
+        let cursor = cursor.to_string();
+        let progress = found.observed.fields.progress();
+        let mut more = vec![(name, cursor.as_str())];
+        more.extend((!progress.is_empty()).then_some(("found", progress.as_str())));
+        more.extend(found.observed.has_non_json.then_some(("not_json", "true")));
+        request.query(&more)
+    };
+    let address = |name: &str, cursor: &Cursor| format!("{}?{}", address(&topic.name), query(name, cursor));
+    let follow = match walk {
+        Walk::Forward if fields.raw("follow").is_some() => query("follow", &found.reached),
+        _ => request.query(&[("follow", "")]),
+    };
+    let is_one_place = request.is_one_offset(topic);
     let is_last = found.until.places.is_empty() || is_one_place && walk == Walk::Forward;
     let next = (!is_last).then_some(&found.until);
     // A page that is not full ran out of time.
     let goes_on = is_search && found.rows.len() < PAGE && found.troubles.is_empty();
     Ok(html! {
-        @if let Search::Key(key) = &search { (of_key(topic, line, key, in_all)) }
+        @if request.is_in_partition_of_key() && topic.config.partitions > 1 { (of_key(topic, &request)) }
         (current)
-        @if let Search::Offset { offset, .. } = search {
-            @if is_first_page && !is_one_place && is_removed(offset, &found) {
+        @if let Search::Offset { offset, .. } = request.search {
+            @if is_first_page && !is_search && !is_one_place && is_removed(offset, &found) {
                 p.note { "The record at offset " (number(offset)) " was removed by compaction, was aborted, or is the end of a transaction." }
             }
         }
@@ -129,9 +166,9 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
         }
         (troubles(&found.troubles))
         (unreadable(&topic.name, &found.unreadable))
-        section #found {
-            p #progress role="status" { (said(&search, by, walk, &found, is_first_page)) }
-            (row::table(&topic.name, &found.rows, "Records", is_compacted))
+        section #found data-follow-query=[request.is_narrowed().then_some(follow)] data-is-behind[found.left > 0] {
+            p #progress role="status" { (said(&request, walk, &found, is_first_page)) span #observed { (observations(&found)) } }
+            (row::table(&topic.name, &found.rows, request.columns.as_ref(), is_compacted))
             nav.row aria-label="More records" {
                 @if walk == Walk::Back {
                     @if let Some(next) = next {
@@ -141,7 +178,11 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
                     }
                 } @else {
                     @if let Some(older) = older { a.button.quiet href=(address("older", &older)) { "Older" } }
-                    @if let Some(next) = next { a.button.quiet #more href=(address("newer", next)) { "Newer" } }
+                    @if let Some(next) = next { a.button.quiet #more href=(address("newer", next)) data-goes-on[goes_on] { "Newer" } }
+                }
+                @if !is_one_place {
+                    a.button.quiet #download href=(request.csv_url(topic)) data-file=(format!("{}.csv", topic.name.topic)) { "Download CSV" }
+                    span #downloaded role="status" {}
                 }
             }
         }
@@ -164,6 +205,11 @@ fn begin(fields: &Fields) -> Result<Begin, Problem> {
             Problem::malformed(format!("the {name} parameter in this page's URL is invalid: start a new search"))
         })
     };
+    match fields.raw("follow") {
+        Some("") => return Ok(Begin::Ends),
+        Some(_) => return Ok(read("follow")?.map_or(Begin::Ends, Begin::Newer)),
+        None => {}
+    }
     Ok(match (read("older")?, read("newer")?) {
         (Some(cursor), _) => Begin::Older(cursor),
         (None, Some(cursor)) => Begin::Newer(cursor),
@@ -172,24 +218,25 @@ fn begin(fields: &Fields) -> Result<Begin, Problem> {
 }
 
 /// Describes the results and the progress of the search.
-fn said(search: &Search, by: TimeKind, walk: Walk, found: &Found, is_first_page: bool) -> Markup {
+fn said(request: &Request<'_>, walk: Walk, found: &Found, is_first_page: bool) -> Markup {
+    let is_search = request.is_search();
     let Cursor { looked, found: found_until_now, has_gaps, .. } = found.until;
     let unit = if has_gaps { "offset" } else { "record" };
     html! {
-        @match (search, walk) {
-            (Search::Key(_) | Search::Text(_), Walk::Back) if found.left == 0 && found.troubles.is_empty() => {
+        @match (&request.search, walk) {
+            _ if is_search && found.left == 0 && found.troubles.is_empty() => {
                 (count(looked, unit)) " scanned (complete), " strong { (number(found_until_now)) " found" } "."
             },
-            (Search::Key(_) | Search::Text(_), Walk::Back) if !found.troubles.is_empty() => {
+            _ if is_search && !found.troubles.is_empty() => {
                 (count(looked, unit)) " scanned, " strong { (number(found_until_now)) " found" } " so far. "
                 (count(found.troubles.len() as u64, "partition")) " could not be searched."
             },
-            (Search::Key(_) | Search::Text(_), Walk::Back) => {
+            _ if is_search => {
                 (number(looked)) " of " (count(looked + found.left, unit)) " scanned, "
                 strong { (number(found_until_now)) " found" } " so far."
             },
             _ if found.rows.is_empty() && !(found.troubles.is_empty() && found.unreadable.is_empty()) => {},
-            (Search::Newest, _) if found.rows.is_empty() => {
+            (Search::Newest, _) if found.rows.is_empty() && request.from.is_none() && request.until.is_none() => {
                 @if found.left > 0 { "So far, no records." }
                 @else if !is_first_page { "No more records." }
                 @else if has_gaps { "No records." }
@@ -197,7 +244,7 @@ fn said(search: &Search, by: TimeKind, walk: Walk, found: &Found, is_first_page:
             },
             (Search::Time { ms }, Walk::Forward) => {
                 @if !found.rows.is_empty() { "Records" } @else if found.left > 0 { "So far, no records" } @else { "No records" }
-                @if by == TimeKind::Arrival { " that arrived" } @else { " with a timestamp" }
+                @if request.by == TimeKind::Arrival { " that arrived" } @else { " with a timestamp" }
                 " at or after " (when(*ms)) "."
             },
             _ if found.rows.is_empty() => "No matching record.",
@@ -208,16 +255,24 @@ fn said(search: &Search, by: TimeKind, walk: Walk, found: &Found, is_first_page:
     }
 }
 
-/// Explains which partition is searched for a key, and offers to search all of them.
-fn of_key(topic: &TopicInfo, line: &str, key: &str, in_all: bool) -> Markup {
-    let partition = quorate::partition_of_key(key.as_bytes(), topic.config.partitions);
+/// Names what may keep a search from finding records.
+fn observations(found: &Found) -> Markup {
     html! {
-        @if topic.config.partitions > 1 && !in_all {
-            p.note {
-                "Quorate's producers and the Java client send this key to partition " (partition) ", so only that one is searched. "
-                a href=(paths::search(&topic.name, line, "&all")) { "Search all " (number(topic.config.partitions.into())) }
-                " if partitions were added to the topic, or if a producer uses another partitioner, as librdkafka and Sarama do by default."
-            }
+        @if found.observed.has_non_json { " Some values are not JSON, so conditions on their parts do not match." }
+        @for name in found.observed.fields.missing() {
+            " " strong { "No record " @if found.left > 0 { "so far " } "has the field " (text(name)) "." }
+        }
+    }
+}
+
+/// Explains which partition is searched for a key, and offers to search all of them.
+fn of_key(topic: &TopicInfo, request: &Request<'_>) -> Markup {
+    let in_all = format!("{}?{}", address(&topic.name), request.query(&[("all", "")]));
+    html! {
+        p.note {
+            "Quorate's producers and the Java client send this key to partition " (request.partition.unwrap_or_default())
+            ", so only that one is searched. " a href=(in_all) { "Search all " (number(topic.config.partitions.into())) }
+            " if partitions were added to the topic, or if a producer uses another partitioner, as librdkafka and Sarama do by default."
         }
     }
 }
@@ -254,35 +309,6 @@ fn unreadable(topic: &TopicName, found: &[Unreadable]) -> Markup {
             p.problem role="alert" {
                 "Skipped " (count((sorted.len() - NAMED_MAX) as u64, "more range")) " of unreadable records. "
                 code { (format!("quorate consume {topic} --skip-unreadable")) } " lists them all."
-            }
-        }
-    }
-}
-
-fn form(topic: &TopicInfo, fields: &Fields, may_write: bool) -> Markup {
-    html! {
-        form.row method="get" action=(address(&topic.name)) role="search" {
-            input type="search" name="q" value=(fields.get("q")) aria-label="Find records" aria-describedby="search-help"
-                placeholder="42, 3@42, @-10m, key:order-17 or text" autocomplete="off" spellcheck="false";
-            (search::time_kind_select(fields))
-            button.quiet { "Find" }
-            @if topic.partitions.len() <= crate::records::PARTITIONS_MAX {
-                button.quiet #follow type="button" hidden data-follow=(format!("{}/records", paths::api(&topic.name))) { "Follow" }
-            }
-            @if may_write { a.button href=(format!("{}/write", address(&topic.name))) { "Write a record" } }
-        }
-        details.more #search-help {
-            summary { "Search syntax" }
-            dl.facts {
-                dt { code { "42" } } dd { "the record at this offset, and the following records" }
-                dt { code { "3@42" } } dd { "the same in partition 3" }
-                dt { code { "@-10m" } } dd { "records from the last ten minutes, oldest first" }
-                dt { code { "2026-01-31 12:00" } } dd { "records at or after this time, in UTC unless an offset such as +01:00 follows" }
-                dt { "Record timestamp" } dd { "times refer to the timestamp that the producer set, which the table shows (default)" }
-                dt { "Arrival time" } dd { "times refer to when the leader received the record, which is the default of the CLI and the HTTP API" }
-                dt { code { "key:order-17" } } dd { "the history of this key, newest first, and its current value if the topic is indexed or compacted" }
-                dt { code { "paid" } } dd { "records that contain this text in their value, key or headers, newest first" }
-                dt { code { "\"42\"" } } dd { "quoted input is always searched as text" }
             }
         }
     }

@@ -1,15 +1,17 @@
 //! Console pages for records: listing, search, record details, and the form that writes a record.
 //!
-//! * `search.rs` parses the search box, `plan.rs` selects the ranges to scan, `scan.rs` reads them within a page's time
-//!   limit, and `lane.rs` merges the records of several partitions.
+//! * `form.rs` renders the search form, `request.rs` reads it, and `search.rs` parses its search box. `plan.rs` selects the ranges
+//!   to scan, `scan.rs` reads them within a page's time limit, `filter.rs` selects their records, and
+//!   `lane.rs` merges the records of several partitions.
 //! * `cursor.rs` holds the progress of a search. It is part of the next page's URL, so the node keeps no state.
 //! * `row.rs` and `preview.rs` render a record as a table row, `record.rs` and `value.rs` render it in full, and
 //!   `write.rs` appends one.
-//! * `key.rs` shows the current value of a key, and `export.rs` is the Filter tab.
+//! * `key.rs` shows the current value of a key.
 
 mod cursor;
-mod export;
 mod filter;
+mod form;
+mod hit;
 mod json;
 mod key;
 mod lane;
@@ -18,6 +20,7 @@ pub(super) mod paths;
 mod plan;
 mod preview;
 mod record;
+mod request;
 mod row;
 mod scan;
 mod search;
@@ -40,7 +43,7 @@ pub(super) use {
 pub(super) fn routes() -> Router<Shared> {
     Router::new()
         .route("/console/topics/{topic}", get(list::show))
-        .route("/console/topics/{topic}/filter", get(export::show))
+        .route("/console/topics/{topic}/filter", get(list::redirect))
         .route("/console/topics/{topic}/records/{partition}/{offset}", get(record::show))
         .route(
             "/console/topics/{topic}/write",

@@ -20,7 +20,7 @@ pub(super) fn api(topic: &TopicName) -> String {
     address(topic).replacen("/console/", "/v1/", 1)
 }
 
-/// The records that a search finds. `more` is the rest of the query, as in `&older=0.42`.
-pub(in crate::console) fn search(topic: &TopicName, line: &str, more: &str) -> String {
-    format!("{}?q={}{more}", address(topic), utf8_percent_encode(line, NON_ALPHANUMERIC))
+/// The records that a search finds.
+pub(in crate::console) fn search(topic: &TopicName, line: &str) -> String {
+    format!("{}?q={}", address(topic), utf8_percent_encode(line, NON_ALPHANUMERIC))
 }

@@ -3,19 +3,21 @@
 use std::{ops::Range, time::Duration};
 
 use futures::{StreamExt, stream};
-use quorate::{
-    Client, Isolation, OffsetQuery, PartitionIndex, PartitionInfo, ReplicaRole, TimeKind, TopicInfo, partition_of_key,
-};
+use quorate::{Client, Isolation, OffsetQuery, PartitionIndex, PartitionInfo, ReplicaRole, TimeKind, TopicInfo};
 use quorate_views::readable_offset;
 
 use super::{
     cursor::Cursor,
-    filter::Filter,
     lane::{END_UNKNOWN, Lane, Walk},
+    request::Request,
     scan::PAGE,
     search::Search,
 };
-use crate::problem::Problem;
+use crate::{
+    caller::Caller,
+    problem::Problem,
+    records::{Position, resolve},
+};
 
 /// The number of partitions whose offsets are queried concurrently.
 const ASKED_AT_ONCE: usize = 32;
@@ -29,13 +31,14 @@ pub(super) enum Begin {
     Search,
     Older(Cursor),
     Newer(Cursor),
+    /// The ends of the partitions, from which a search is followed.
+    Ends,
 }
 
 /// The ranges that a page scans.
 #[derive(Debug)]
 pub(super) struct Plan {
     pub(super) walk: Walk,
-    pub(super) wanted: Filter,
     pub(super) lanes: Vec<Lane>,
     /// The progress of earlier pages.
     pub(super) before: Cursor,
@@ -43,24 +46,44 @@ pub(super) struct Plan {
 
 impl Plan {
     pub(super) async fn new(
-        client: &Client,
+        caller: &Caller,
         topic: &TopicInfo,
-        search: &Search,
-        in_all: bool,
-        by: TimeKind,
+        request: &Request<'_>,
         begin: Begin,
     ) -> Result<Self, Problem> {
-        let partitions: Vec<PartitionIndex> = match search {
-            Search::Key(key) if !in_all => vec![partition_of_key(key.as_bytes(), topic.config.partitions)],
-            Search::Offset { partition: Some(partition), .. } => vec![known(topic, *partition)?],
-            _ => (0..topic.config.partitions).collect(),
-        };
-        let wanted = match search {
-            Search::Key(key) => Filter::Key(key.clone().into_bytes()),
-            Search::Text(text) => Filter::Text(text.clone().into_bytes()),
-            // Timestamps may be out of order, so earlier records can follow the first match.
-            Search::Time { ms } if by == TimeKind::Timestamp && !matches!(begin, Begin::Older(_)) => Filter::Since(*ms),
-            Search::Newest | Search::Offset { .. } | Search::Time { .. } => Filter::All,
+        let mut plan = Self::unbounded(&caller.client, topic, request, begin).await?;
+        let partitions: Vec<_> = plan.lanes.iter().map(|lane| lane.partition).collect();
+        let offsets =
+            |position| resolve(&caller.read_bytes, &caller.client, topic, &partitions, position, Isolation::Committed);
+        if let Some(from) = request.from.clone() {
+            let starts = offsets(from).await?;
+            for Lane { partition, left, .. } in &mut plan.lanes {
+                left.start = starts.get(*partition).unwrap_or(0).clamp(left.start, left.end);
+            }
+        }
+        // A record with an earlier timestamp may follow at any offset.
+        if let Some(until) =
+            request.until.clone().filter(|until| !matches!(until, Position::AtTime(_, TimeKind::Timestamp)))
+        {
+            let ends = offsets(until).await?;
+            for Lane { partition, left, .. } in &mut plan.lanes {
+                left.end = ends.get(*partition).unwrap_or(u64::MAX).clamp(left.start, left.end);
+            }
+        }
+        Ok(plan)
+    }
+
+    /// Plans the scan without regard to From and Until.
+    async fn unbounded(
+        client: &Client,
+        topic: &TopicInfo,
+        request: &Request<'_>,
+        begin: Begin,
+    ) -> Result<Self, Problem> {
+        let Request { search, by, .. } = request;
+        let partitions: Vec<PartitionIndex> = match request.partition {
+            Some(partition) => vec![known(topic, partition)?],
+            None => (0..topic.config.partitions).collect(),
         };
         let ends = |partitions| offsets(client, topic, partitions, OffsetQuery::Last);
         let (walk, lanes, before) = match (begin, search) {
@@ -82,7 +105,12 @@ impl Plan {
                 let partitions = cursor.places.iter().map(|&(partition, _)| partition).collect();
                 (Walk::Forward, between(topic, starts, ends(partitions).await), cursor)
             }
-            (Begin::Search, Search::Offset { partition: None, offset }) if topic.config.partitions > 1 => {
+            (Begin::Ends, _) => {
+                let at_end = |(partition, end): (_, Result<u64, String>)| end.map(|end| lane(partition, end..end));
+                let lanes = ends(partitions).await.into_iter().map(at_end).collect::<Result<_, _>>();
+                (Walk::Forward, lanes.map_err(Problem::not_ready)?, Cursor::default())
+            }
+            (Begin::Search, Search::Offset { offset, .. }) if request.is_one_offset(topic) => {
                 (Walk::Forward, having(topic, *offset, ends(partitions).await), Cursor::default())
             }
             (Begin::Search, Search::Offset { offset, .. }) => {
@@ -94,16 +122,16 @@ impl Plan {
                 (Walk::Forward, between(topic, starts, ends), Cursor::default())
             }
             (Begin::Search, Search::Time { ms }) => {
-                let at_time = offsets_by(client, topic, partitions.clone(), OffsetQuery::AtTime { ms: *ms }, by);
+                let at_time = offsets_by(client, topic, partitions.clone(), OffsetQuery::AtTime { ms: *ms }, *by);
                 let (starts, ends) = tokio::join!(at_time, ends(partitions));
                 (Walk::Forward, between(topic, starts, ends), Cursor::default())
             }
-            (Begin::Search, Search::Newest | Search::Key(_) | Search::Text(_)) => {
+            (Begin::Search, Search::Newest | Search::Key(_) | Search::Condition(_) | Search::Text(_)) => {
                 let starts = partitions.iter().map(|&partition| (partition, Ok(start(topic, partition).unwrap_or(0))));
                 (Walk::Back, between(topic, starts.collect(), ends(partitions).await), Cursor::default())
             }
         };
-        Ok(Self { walk, wanted, lanes, before })
+        Ok(Self { walk, lanes, before })
     }
 
     /// Returns the cursor for the records before this page, or `None` if there are none.

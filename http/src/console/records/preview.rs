@@ -3,7 +3,6 @@
 use std::ops::Range;
 
 use maud::{Markup, html};
-use serde::{Deserialize, Serialize};
 
 use super::json;
 use crate::console::control_chars::{drawn, signs};
@@ -19,14 +18,14 @@ const HEX_BYTES: usize = 24;
 const INDENTED_BYTES_MAX: usize = 4 << 10;
 
 /// A part of a key or a value. The rest is not kept.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Preview {
     shown: Shown,
     is_cut_before: bool,
     is_cut_after: bool,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Shown {
     /// The text and the range of the match.
     Text(String, Range<usize>),

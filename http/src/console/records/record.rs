@@ -7,7 +7,9 @@ use axum::{
     response::Response,
 };
 use maud::{Markup, html};
-use quorate::{Header, Isolation, OffsetQuery, PartitionIndex, Record, TopicInfo, TopicName, limits::RECORD_BYTES_MAX};
+use quorate::{
+    Header, Isolation, OffsetQuery, PartitionId, PartitionIndex, Record, TopicInfo, TopicName, limits::RECORD_BYTES_MAX,
+};
 
 use super::{
     paths,
@@ -39,6 +41,7 @@ struct Found {
     offset: u64,
     record: Record,
     is_tombstone: bool,
+    arrival_ms: Option<i64>,
 }
 
 pub(super) async fn show(
@@ -72,7 +75,10 @@ pub(super) async fn show(
         };
         let is_tombstone =
             record.value.is_none() && record.key.is_some() && caller.client.topic_options(&topic).await?.is_compacted();
-        let found = Found { topic: topic.name, partition, offset, record, is_tombstone };
+        // A leader with an older build does not report it.
+        let arrivals = caller.client.arrival_times(PartitionId { topic: topic.id, index: partition }, &[offset]).await;
+        let arrival_ms = arrivals.ok().and_then(|times| *times.first()?);
+        let found = Found { topic: topic.name, partition, offset, record, is_tombstone, arrival_ms };
         let page = topics::page(&caller, &found.topic, Tab::Records, content(&found, &caller, &headers, &fields));
         drop(found);
         within_budget(page, claim).await
@@ -135,13 +141,14 @@ fn content(found: &Found, caller: &Caller, headers: &HeaderMap, fields: &Fields)
                 nav.row aria-label="Adjacent records" {
                     @if let Some(before) = offset.checked_sub(1) { a href=(adjacent(before, "previous")) rel="prev" { "Previous" } }
                     a href=(adjacent(offset + 1, "next")) rel="next" { "Next" }
-                    a href=(paths::search(topic, &format!("{partition}@{offset}"), "")) { "Show in list" }
+                    a href=(paths::search(topic, &format!("{partition}@{offset}"))) { "Show in list" }
                 }
             }
             dl.facts {
                 dt { "Partition" } dd { (partition) }
                 dt { "Offset" } dd { (number(*offset)) }
                 dt { "Timestamp" } dd { (when(record.timestamp_ms)) }
+                @if let Some(ms) = found.arrival_ms { dt { "Arrival time" } dd { (when(ms)) } }
                 dt { "Key" }
                 dd.mono { (part(record.key.as_deref())) }
                 @for Header { key, value } in record.headers.iter().take(HEADERS_SHOWN_MAX) {

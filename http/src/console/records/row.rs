@@ -2,9 +2,13 @@
 
 use maud::{Markup, html};
 use quorate::{Record, TopicName};
+use quorate_views::{RecordLayout, RecordRow};
 
-use super::{filter::Hit, paths, preview::Preview};
-use crate::console::display::{count, size, when};
+use super::{hit::Hit, paths, preview::Preview};
+use crate::console::{
+    display::{count, size, when},
+    text::text,
+};
 
 /// The displayed parts of a record. The rest is not kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +22,8 @@ pub(super) struct Row {
     header_count: usize,
     /// The header that matched the search.
     header: Option<(Preview, Option<Preview>)>,
+    /// The selected columns, which are shown in place of key, value and size.
+    cells: Vec<Option<Preview>>,
 }
 
 impl Row {
@@ -40,7 +46,12 @@ impl Row {
                 let value = header.value.as_ref().map(|value| Preview::of(value, 0..0));
                 (Preview::of(header.key.as_bytes(), 0..0), value)
             }),
+            cells: Vec::new(),
         }
+    }
+
+    pub(super) fn with_cells(self, row: RecordRow<'_>) -> Self {
+        Self { cells: row.cells().map(|cell| cell.map(|bytes| Preview::of(&bytes, 0..0))).collect(), ..self }
     }
 
     /// A line of the table of [`table`].
@@ -50,19 +61,27 @@ impl Row {
             tr id=(format!("r{partition}-{offset}")) {
                 th scope="row" { a href=(paths::record(topic, partition, offset)) { (partition) "@" (offset) } }
                 td.when { (when(self.timestamp_ms)) }
-                td.key { (or_nothing(self.key.as_ref())) }
-                td.value {
-                    @if let Some(value) = &self.value { (value.expandable(&paths::record(topic, partition, offset))) }
-                    @else if is_compacted && self.key.is_some() { span.state.off { "tombstone" } }
-                    @else { (or_nothing(None)) }
-                    @if let Some((name, value)) = &self.header {
-                        div.muted { "header " (name.html()) ": " (or_nothing(value.as_ref())) }
-                    }
+                @if self.cells.is_empty() { (self.contents(topic, is_compacted)) }
+                @for cell in &self.cells { td.field { (or_nothing(cell.as_ref())) } }
+            }
+        }
+    }
+
+    fn contents(&self, topic: &TopicName, is_compacted: bool) -> Markup {
+        let Self { partition, offset, .. } = *self;
+        html! {
+            td.key { (or_nothing(self.key.as_ref())) }
+            td.value {
+                @if let Some(value) = &self.value { (value.expandable(&paths::record(topic, partition, offset))) }
+                @else if is_compacted && self.key.is_some() { span.state.off { "tombstone" } }
+                @else { (or_nothing(None)) }
+                @if let Some((name, value)) = &self.header {
+                    div.muted { "header " (name.html()) ": " (or_nothing(value.as_ref())) }
                 }
-                td.n.muted {
-                    (size(self.value_bytes as u64))
-                    @if self.header_count > 0 { " " span.headers { (count(self.header_count as u64, "header")) } }
-                }
+            }
+            td.n.muted {
+                (size(self.value_bytes as u64))
+                @if self.header_count > 0 { " " span.headers { (count(self.header_count as u64, "header")) } }
             }
         }
     }
@@ -77,18 +96,22 @@ fn or_nothing(preview: Option<&Preview>) -> Markup {
 }
 
 /// Records in a table. In a compacted topic, a record with a key and without a value is marked as a tombstone.
-pub(super) fn table(topic: &TopicName, rows: &[Row], caption: &str, is_compacted: bool) -> Markup {
+pub(super) fn table(topic: &TopicName, rows: &[Row], columns: Option<&RecordLayout>, is_compacted: bool) -> Markup {
     html! {
-        div.scroll tabindex="0" role="region" aria-label=(caption) {
-            table.records {
-                caption { (caption) }
+        div.scroll tabindex="0" role="region" aria-label="Records" {
+            table.records[columns.is_none()] {
+                caption { "Records" }
                 thead {
                     tr {
                         th scope="col" { "Record" }
                         th scope="col" { "Timestamp" }
-                        th scope="col" { "Key" }
-                        th scope="col" { "Value" }
-                        th.n scope="col" { "Size" }
+                        @if let Some(columns) = columns {
+                            @for name in columns.names() { th scope="col" { (text(name)) } }
+                        } @else {
+                            th scope="col" { "Key" }
+                            th scope="col" { "Value" }
+                            th.n scope="col" { "Size" }
+                        }
                     }
                 }
                 tbody #records data-compacted[is_compacted] { @for row in rows { (row.html(topic, is_compacted)) } }
@@ -102,6 +125,6 @@ impl Row {
     /// A record with nothing but its place and its time.
     pub(super) fn at(partition: u32, offset: u64, timestamp_ms: i64) -> Self {
         let (key, value, header) = (None, None, None);
-        Self { partition, offset, timestamp_ms, key, value, value_bytes: 0, header_count: 0, header }
+        Self { partition, offset, timestamp_ms, key, value, value_bytes: 0, header_count: 0, header, cells: Vec::new() }
     }
 }

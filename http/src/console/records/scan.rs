@@ -4,29 +4,34 @@
 
 use std::{
     ops::Range,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
+use parking_lot::Mutex;
 use quorate::{Client, Error, Isolation, Record, TopicInfo, Unreadable};
+use quorate_views::{Match, RecordLayout};
 
 use super::{
     cursor::Cursor,
-    filter::Filter,
+    filter::{Filter, Observed},
     lane::{self, Lane, Next, Walk},
     row::Row,
     throttle::Throttle,
 };
 use crate::{
     budget::ReadersBudget,
-    records::{Added, Fetch, FetchError, Memory, Sink},
+    records::{Added, Arrivals, Fetch, FetchError, Memory, Sink},
 };
 
 /// The number of records per page.
 pub(super) const PAGE: usize = 50;
 /// The time limit of a page. Reads that have already started may run slightly longer.
 const TIME: Duration = Duration::from_millis(1_500);
+/// The time that the filter should take for one block.
+const BLOCK_TIME: Duration = Duration::from_millis(250);
 /// The timeout of one read, so that a partition without a leader does not block the others for long.
 const READ_TIME: Duration = Duration::from_secs(3);
 /// The number of partitions read concurrently in the first round.
@@ -58,6 +63,9 @@ pub(super) struct Found {
     pub(super) troubles: Vec<(u32, String)>,
     /// The scanned records that cannot be decoded.
     pub(super) unreadable: Vec<Unreadable>,
+    pub(super) observed: Observed,
+    /// The positions of all partitions after this page, including those that are done.
+    pub(super) reached: Cursor,
 }
 
 /// Reads records.
@@ -67,7 +75,8 @@ pub(super) struct Scan<'a> {
     pub(super) client: &'a Client,
     pub(super) topic: &'a TopicInfo,
     pub(super) walk: Walk,
-    pub(super) wanted: &'a Filter,
+    pub(super) wanted: Arc<Filter>,
+    pub(super) observed: Mutex<Observed>,
     /// The key that is wanted, if the index has it.
     pub(super) indexed_key: Option<&'a Bytes>,
     pub(super) throttle: &'a Throttle,
@@ -103,16 +112,17 @@ impl Scan<'_> {
         }
         let left = left(&lanes);
         // Records are not counted when no filter applies.
-        let counts = u64::from(*self.wanted != Filter::All);
+        let counts = u64::from(!self.wanted.selects_all());
         let until = Cursor {
             places: lane::places(&lanes, self.walk),
             looked: counts * (before.looked + left_before.saturating_sub(left)),
             found: counts * (before.found + rows.len() as u64),
             has_gaps: before.has_gaps || lanes.iter().any(|lane| lane.has_gaps),
         };
+        let reached = Cursor { places: lanes.iter().map(|lane| lane.place(self.walk)).collect(), ..Cursor::default() };
         let unreadable = lanes.iter_mut().flat_map(|lane| std::mem::take(&mut lane.unreadable)).collect();
         let troubles = lanes.into_iter().filter_map(|lane| Some((lane.partition, lane.trouble?))).collect();
-        Found { rows, until, left, troubles, unreadable }
+        Found { rows, until, left, troubles, unreadable, observed: self.observed.lock().clone(), reached }
     }
 
     /// Scans the next block of a lane.
@@ -125,11 +135,13 @@ impl Scan<'_> {
                 lane.narrow(looked.at.end, (looked.record_count / 4).min(lane.record_target).max(PAGE as u64));
             }
             Ok(looked) => {
-                if *self.wanted != Filter::All {
+                if !self.wanted.selects_all() {
                     // With compression, one read returns more records than their decompressed size suggests.
                     let records = (looked.record_count * READ_BYTES as u64 / looked.bytes.max(1)).max(looked.at_once);
-                    lane.record_target = (records / 10 * 9).clamp(PAGE as u64, STEP_MAX);
+                    let in_time = looked.record_count as f64 * BLOCK_TIME.div_duration_f64(looked.busy);
+                    lane.record_target = (records / 10 * 9).min(in_time as u64).clamp(PAGE as u64, STEP_MAX);
                 }
+                self.observed.lock().merge(&looked.observed);
                 lane.unreadable
                     .extend(looked.unreadable.into_iter().filter(|found| found.offsets.end > looked.at.start));
                 let scanned = looked.at.end - block.start;
@@ -141,9 +153,10 @@ impl Scan<'_> {
     }
 
     async fn read(&self, partition: u32, block: Range<u64>, record_count_max: u64) -> Result<ScannedBlock, String> {
-        let mut looked = ScannedBlock { at: block.start..block.start, ..ScannedBlock::default() };
+        let observed = self.observed.lock().clone();
+        let mut looked = ScannedBlock { at: block.start..block.start, observed, ..ScannedBlock::default() };
         // Without a filter, a page needs few bytes, and reading more would be wasted.
-        let bytes = if *self.wanted == Filter::All { FEW_BYTES } else { READ_BYTES };
+        let bytes = if self.wanted.selects_all() { FEW_BYTES } else { READ_BYTES };
         while looked.at.end < block.end {
             let Self { budget, client, topic, walk, .. } = *self;
             let (from, bytes_before) = (looked.at.end, looked.bytes);
@@ -159,7 +172,15 @@ impl Scan<'_> {
                 timeout: Some(READ_TIME),
             };
             let wanted = self.wanted.clone();
-            let sink = BlockSink { looked: looked.clone(), partition, end: block.end, wanted, walk, bytes_before };
+            let sink = BlockSink {
+                looked: looked.clone(),
+                partition,
+                end: block.end,
+                wanted,
+                walk,
+                bytes_before,
+                arrivals: Arrivals::default(),
+            };
             match fetch.run(sink, bytes).await {
                 // The partition ends here.
                 Ok(fetched) if fetched.next_offset <= from => looked.at.end = block.end,
@@ -190,12 +211,18 @@ impl Scan<'_> {
                 Err(FetchError::Problem(problem)) => return Err(problem.detail),
             }
             self.throttle.pay(looked.bytes - bytes_before).await;
+            if looked.is_too_slow() {
+                return Err(format!(
+                    "the filter takes too long for the records up to offset {}; simplify it, or use quorate consume, which has no time limit",
+                    looked.at.end - 1
+                ));
+            }
             if looked.is_full(self.walk) {
                 return Ok(looked);
             }
             // Record sizes are known only from earlier reads. At least one page of records is always scanned.
             let is_large = looked.bytes > BLOCK_BYTES_MAX && looked.record_count > PAGE as u64;
-            if (is_large || looked.record_count > record_count_max) && looked.at.end < block.end {
+            if (is_large || looked.busy > TIME || looked.record_count > record_count_max) && looked.at.end < block.end {
                 // In a backward scan, the scanned part is the far end of the block.
                 looked.is_too_much = self.walk == Walk::Back;
                 return Ok(looked);
@@ -211,21 +238,39 @@ struct BlockSink {
     partition: u32,
     /// The end of the block.
     end: u64,
-    wanted: Filter,
+    wanted: Arc<Filter>,
     walk: Walk,
     /// The bytes that earlier reads have scanned.
     bytes_before: u64,
+    arrivals: Arrivals,
 }
 
 impl Sink for BlockSink {
+    fn is_slow(&self) -> bool {
+        self.wanted.criteria.is_some() || self.wanted.columns.is_some()
+    }
+
+    fn arrivals(&mut self) -> Option<&mut Arrivals> {
+        self.wanted.columns.as_ref().is_some_and(RecordLayout::has_arrival).then_some(&mut self.arrivals)
+    }
+
     fn add(&mut self, offset: u64, record: Record, _: &mut Memory) -> Added {
         let looked = &mut self.looked;
         looked.skip_to(offset.min(self.end));
         if offset >= self.end {
             return Added::Last;
         }
-        looked.add(self.partition, offset, &record, &self.wanted, self.walk);
-        let is_cut = looked.is_full(self.walk) || looked.bytes - self.bytes_before > DECOMPRESSED_BYTES;
+        let began = Instant::now();
+        let found = self.wanted.check(&record, &mut looked.observed);
+        let row =
+            (found == Match::Yes).then(|| self.wanted.row(self.partition, offset, &record, self.arrivals.of(offset)));
+        looked.busy += began.elapsed();
+        looked.has_undecided |= found == Match::TooSlow;
+        looked.add(offset, &record, row, self.walk);
+        let is_cut = looked.is_full(self.walk)
+            || looked.has_undecided
+            || looked.busy > TIME
+            || looked.bytes - self.bytes_before > DECOMPRESSED_BYTES;
         if is_cut || looked.at.end >= self.end { Added::Last } else { Added::More }
     }
 }
@@ -248,6 +293,11 @@ struct ScannedBlock {
     at_once: u64,
     /// True if the block was abandoned because it was much larger than expected.
     is_too_much: bool,
+    /// The time that the filter has taken.
+    busy: Duration,
+    /// True if the filter has run out of time for the last record.
+    has_undecided: bool,
+    observed: Observed,
 }
 
 impl ScannedBlock {
@@ -257,13 +307,19 @@ impl ScannedBlock {
         walk == Walk::Forward && self.rows.len() == PAGE
     }
 
+    /// Returns true if even the smallest block takes too long, so that a search could not advance.
+    fn is_too_slow(&self) -> bool {
+        self.has_undecided || self.busy > TIME && self.record_count <= PAGE as u64
+    }
+
     /// Continues at `offset`, after a gap if that is not the next offset.
     fn skip_to(&mut self, offset: u64) {
         self.missing += offset.saturating_sub(self.at.end);
         self.at.end = self.at.end.max(offset);
     }
 
-    fn add(&mut self, partition: u32, offset: u64, record: &Record, wanted: &Filter, walk: Walk) {
+    /// Counts a record, and keeps its row if it matches.
+    fn add(&mut self, offset: u64, record: &Record, row: Option<Row>, walk: Walk) {
         let headers =
             record.headers.iter().map(|header| header.key.len() + header.value.as_ref().map_or(0, |value| value.len()));
         let parts = [&record.key, &record.value].into_iter().flatten().map(|part| part.len());
@@ -273,9 +329,7 @@ impl ScannedBlock {
             self.edge_ms = Some(record.timestamp_ms);
         }
         self.at.end = offset + 1;
-        if let Some(hit) = wanted.find(record) {
-            self.rows.push(Row::of(partition, offset, record, hit));
-        }
+        self.rows.extend(row);
         // Keep at most one page. In a backward scan, the dropped matches are scanned again later.
         if self.rows.len() > PAGE {
             let first = self.rows.remove(0);

@@ -22,6 +22,8 @@ pub(in crate::console) enum Search {
     Time { ms: i64 },
     /// Records with this key.
     Key(String),
+    /// Records that meet this condition on a header or a part of the value.
+    Condition(String),
     /// Records with this text in their keys, values or headers.
     Text(String),
 }
@@ -44,6 +46,11 @@ pub(in crate::console) fn parse(line: &str, now_ms: i64) -> Result<Search, Strin
     }
     if let Some(key) = line.strip_prefix("key:") {
         return needle(key).map(Search::Key);
+    }
+    if ["value.", "value[", "header."].iter().any(|start| line.starts_with(start))
+        && line.contains(['=', '<', '>', '~'])
+    {
+        return needle(line).map(Search::Condition);
     }
     if let Ok(offset) = digits(line) {
         return Ok(Search::Offset { partition: None, offset });
@@ -110,6 +117,8 @@ mod tests {
         assert_eq!(read("@-10m"), Ok(Search::Time { ms: NOW_MS - 600_000 }));
         assert_eq!(read("@1700000000"), Ok(Search::Time { ms: 1_700_000_000_000 }));
         assert_eq!(read("key:order-17"), Ok(Search::Key("order-17".to_owned())));
+        assert_eq!(read("value.total > 1"), Ok(Search::Condition("value.total > 1".to_owned())));
+        assert_eq!(read("key=1"), text("key=1"));
         assert_eq!(read("order 17"), text("order 17"));
         for line in ["-1", "+1", "1.5", "3@x", "anna@shop.example", "99999999999999999999", "\"", "\"\""] {
             assert_eq!(read(line), text(line));

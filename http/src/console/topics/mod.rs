@@ -42,15 +42,13 @@ pub(super) fn routes() -> Router<Shared> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tab {
     Records,
-    Export,
     Partitions,
     Groups,
     Settings,
 }
 
-const TABS: [(Tab, &str, &str); 5] = [
+const TABS: [(Tab, &str, &str); 4] = [
     (Tab::Records, "Records", ""),
-    (Tab::Export, "Filter", "/filter"),
     (Tab::Partitions, "Partitions", "/partitions"),
     (Tab::Groups, "Groups", "/groups"),
     (Tab::Settings, "Settings", "/settings"),
