@@ -1,15 +1,23 @@
-"""Runs the tests of kafka-go's main package, which expect one broker on localhost. suites.py describes cannot-pass.txt."""
+"""Lets kafka-go read across gaps, and runs the tests of its main package, which expect one broker on localhost.
+
+suites.py describes cannot-pass.txt.
+"""
 
 import os
 import re
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 
+import gaps
+import judge
 import packages
 import processes
 import suites
-from clusters import HOST
+import transactions
+from clusters import HOST, Quorate
 from own import Own
+
+import scripts
 
 MODULE = "github.com/segmentio/kafka-go@v0.4.51"
 TEST_SECONDS = 240
@@ -57,3 +65,22 @@ def test(folder, cluster, kept, work):
             own.until_healthy()
             states = dict(zip(names, pool.map(lambda name: run(sources, name), names), strict=True))
         return suites.verdict(folder, own, states)
+
+
+def test_gaps(folder, cluster, kept, work):
+    """Reads the gaps of compaction and of transactions. The client has no transactional producer, so kcat writes those."""
+    if not isinstance(cluster, Quorate):
+        raise judge.OnlyQuorate("compaction on request")
+    command, _ = packages.prepare(folder, kept)
+    scripts.read_gaps(command, {**os.environ, "KAFKA": cluster.servers, "CODECS": " ".join(gaps.CODECS)}, cluster, work, folder.name)
+    scenario = transactions.Scenario(folder.name, folder.with_name("kcat"), cluster, kept, work)
+    with scenario.running:
+        driver = transactions.Driver(scenario)
+        for _ in range(2):
+            scenario.begin(driver, "committed")
+            scenario.commit(driver)
+            transactions.read_with(folder, scenario, kept, work)
+            scenario.begin(driver, "aborted")
+            driver.do("abort")
+            transactions.read_with(folder, scenario, kept, work)
+    return "compaction, markers, aborted records"

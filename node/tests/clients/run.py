@@ -6,7 +6,7 @@
 Each client has a folder here. It names the package at one version, and its script does what programs do with the client: create a
 topic, produce, consume alone and in a group, ask for offsets, delete a topic. The script prints what it sent and what it saw;
 judge.py compares that, also with what `quorate consume` reads. So no script judges itself, and all are judged alike. Each client
-also reads a compacted topic with gaps, which kcat writes (gaps.py).
+also reads a compacted topic with gaps, which kcat writes (gaps.py). kafka-go only reads gaps (kafka_go.py).
 
 tls runs kcat and other programs over encrypted connections (tls.py), and kcat-logins is about passwords and tokens (logins.py).
 kafka-tools runs the commands of Kafka's own tools and checks their output (commands.py).
@@ -20,6 +20,7 @@ The suites are tests that clients bring along (suites.py);
 librdkafka's takes half an hour with its build.
 
 These start clusters of their own: closed, passwords and new-certificate (closed.py), revoked-key and waiting-fetch (revoked.py),
+rsyslog, which follows the audit guide (rsyslog.py),
 capture, which listens in with tshark (capture.py), and upgrade, which closes a cluster of a released build under load (upgrade.py).
 
 These also start Apache Kafka: differential, which compares the responses of both (differential/), and migration, which follows the
@@ -59,6 +60,7 @@ import packages
 import pipelines
 import revoked
 import rights
+import rsyslog
 import scripts
 import stateful
 import suites
@@ -73,6 +75,8 @@ HERE = Path(__file__).resolve().parent
 TESTS = {
     **{name: scripts.test for name in scripts.CLIENTS},
     **{f"{name}-transactions": transactions.test for name in scripts.CLIENTS},
+    "kafka-go": kafka_go.test_gaps,
+    "rsyslog": rsyslog.test,
     "kafka-transactions": transactions.test_tool,
     "kafka-tools": commands.test,
     "kcat-logins": logins.test,
