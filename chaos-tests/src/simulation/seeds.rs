@@ -10,7 +10,7 @@ impl Seeds {
     /// Returns a few seeds that together have every kind of fault, client, procedure and feature. CI runs them.
     #[must_use]
     pub fn covering() -> Self {
-        Self([9, 10, 12, 13, 16, 20, 26, 27, 32, 41].map(|seed| seed..=seed).into())
+        Self([7, 9, 10, 12, 13, 16, 20, 26, 27, 32, 41].map(|seed| seed..=seed).into())
     }
 
     /// Returns the seeds in the order of the list.
