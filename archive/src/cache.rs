@@ -97,7 +97,8 @@ impl<T: Clone + Send + Sync + 'static> Cache<T> {
     }
 
     fn begin(&self, key: Key, bytes: u64, is_ahead: bool, fetch: &impl Fn() -> Fetch<T>) -> Option<Download<T>> {
-        let ((entries, total), now) = (&mut *self.entries.lock(), Instant::now());
+        let (entries, total) = &mut *self.entries.lock();
+        let now = Instant::now();
         if let Some(entry) = entries.get(&key) {
             match entry.download.clone().now_or_never() {
                 Some(Ok(Err((_, at)))) if now >= at + ERROR_TIME => *total -= entries.pop(&key)?.bytes,
@@ -111,7 +112,8 @@ impl<T: Clone + Send + Sync + 'static> Cache<T> {
             let oldest = *entries.iter().rev().find(|(_, entry)| !entry.is_needed(now))?.0;
             *total -= entries.pop(&oldest)?.bytes;
         }
-        let ((done, download), fetch) = (oneshot::channel(), fetch());
+        let (done, download) = oneshot::channel();
+        let fetch = fetch();
         tokio::spawn(async move {
             let result = fetch.await.inspect_err(|error| tracing::warn!(%error, "cannot read from the archive"));
             drop(done.send(result.map_err(|error| (error, Instant::now()))));
@@ -131,7 +133,8 @@ mod tests {
 
     #[tokio::test]
     async fn downloads_are_shared_and_unread_values_are_not_evicted() {
-        let (cache, downloads) = (Cache::new(40, TIMEOUT), AtomicU64::new(0));
+        let cache = Cache::new(40, TIMEOUT);
+        let downloads = AtomicU64::new(0);
         let fetch = || -> Fetch<u64> { std::future::ready(Ok(downloads.fetch_add(1, SeqCst))).boxed() };
         assert_eq!(cache.get((1, 0), 10, fetch).now_or_never(), None);
         assert_eq!(cache.get((1, 0), 10, fetch).await, Ok(0), "the abandoned download serves it");

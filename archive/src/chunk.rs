@@ -87,17 +87,24 @@ impl Chunk {
             object.extend_from_slice(&state);
             Part::of(&state, 0, format)
         });
-        let (mut blocks, mut start, mut rest) = (Vec::new(), self.start, &self.entries[..]);
+        let mut blocks = Vec::new();
+        let mut start = self.start;
+        let mut rest = &self.entries[..];
         while !rest.is_empty() {
-            let (position, mut count, mut size) = (object.len() - header_max, 0, 0);
+            let position = object.len() - header_max;
+            let mut count = 0;
+            let mut size = 0;
             while count < rest.len() && size < BLOCK_BYTES {
-                (count, size) = (count + 1, size + rest[count].wire_size());
+                size += rest[count].wire_size();
+                count += 1;
             }
             let (of_block, later) = rest.split_at(count);
             put_entries(of_block, &mut object);
-            let (end, times) = (start.after(of_block), Times::max(of_block.iter().map(Times::of)));
+            let end = start.after(of_block);
+            let times = Times::max(of_block.iter().map(Times::of));
             blocks.push(Block { start, end, times, part: Part::of(&object[header_max..], position, format) });
-            (start, rest) = (end, later);
+            start = end;
+            rest = later;
             pace.pause(size);
         }
         let header = Header { serial, previous: self.previous, start: self.start, checkpoint, blocks };
@@ -111,7 +118,8 @@ impl Chunk {
     fn decode(mut body: Bytes, name: ChunkName, expected: Option<Hash>) -> Result<(Self, Hash), &'static str> {
         let sealed = body.split_to(body.len().min(name.header_bytes as usize));
         let (Header { previous, start, checkpoint, blocks, .. }, hash) = Header::decode(&sealed, name, expected)?;
-        let (checkpoint, mut all) = (checkpoint.map(|part| part.cut(&body)).transpose()?, Vec::new());
+        let checkpoint = checkpoint.map(|part| part.cut(&body)).transpose()?;
+        let mut all = Vec::new();
         for block in blocks {
             all.extend(entries(block.part.cut(&body)?, block.start.offset)?);
         }
@@ -144,7 +152,8 @@ impl Archive {
     /// # Errors
     /// If the store fails.
     pub async fn put_chunk(&self, partition: PartitionId, serial: u64, chunk: Chunk) -> Result<ChunkRef, ArchiveError> {
-        let (format, pace) = (self.format, self.pace.clone());
+        let format = self.format;
+        let pace = self.pace.clone();
         let (bytes, chunk) = self.compute(CHUNKS, move || chunk.encode(serial, format, &pace)).await?;
         self.put(&self.stored(partition, chunk.name).path(), bytes).await?;
         Ok(chunk)
@@ -169,7 +178,9 @@ impl StoredChunk {
     /// # Errors
     /// If it cannot be read, or is not that chunk.
     pub async fn read(&self, expected: Option<Hash>, after: Option<Hash>) -> Result<(Chunk, Hash), ArchiveError> {
-        let (archive, path, name) = (&self.place.archive, self.path(), self.name);
+        let archive = &self.place.archive;
+        let path = self.path();
+        let name = self.name;
         let bytes = archive.get(&path, None).await?;
         let (chunk, hash) = archive.compute(&path, move || Chunk::decode(bytes, name, expected)).await?;
         self.check_follows(&chunk, after).map(|()| (chunk, hash))
@@ -191,7 +202,9 @@ impl StoredChunk {
     /// # Errors
     /// If a store fails, or the chunk is damaged.
     pub async fn copy_to(&self, archive: &Archive, partition: PartitionId) -> Result<(), ArchiveError> {
-        let (source, path, name) = (&self.place.archive, self.path(), self.name);
+        let source = &self.place.archive;
+        let path = self.path();
+        let name = self.name;
         let bytes = source.get(&path, None).await?;
         let bytes = source.compute(&path, move || Chunk::decode(bytes.clone(), name, None).map(|_| bytes)).await?;
         let copy = archive.stored(partition, name);
@@ -200,14 +213,16 @@ impl StoredChunk {
     }
 
     pub(crate) async fn header(&self) -> Result<Header, ArchiveError> {
-        let (archive, path) = (&self.place.archive, self.path());
+        let archive = &self.place.archive;
+        let path = self.path();
         let bytes = archive.get(&path, Some(0..self.name.header_bytes)).await?;
         Header::decode(&bytes, self.name, None).map(|(header, _)| header).map_err(|why| archive.unreadable(&path, why))
     }
 
     /// Returns the blocks from `first` to `last`, without accessing the store yet.
     pub(crate) fn span(&self, first: Block, last: Block) -> Span {
-        let (chunk, base) = (self.clone(), self.name.header_bytes);
+        let chunk = self.clone();
+        let base = self.name.header_bytes;
         let range = first.part.range(base).start..last.part.range(base).end;
         let download = async move { chunk.place.archive.get(&chunk.path(), Some(range)).await };
         Span { chunk: self.clone(), position: first.part.position, download: download.boxed().shared() }

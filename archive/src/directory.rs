@@ -41,7 +41,8 @@ impl Directory {
         name: String,
         work: impl FnOnce(&Path, &Path) -> io::Result<T> + Send + 'static,
     ) -> BoxFuture<'_, io::Result<T>> {
-        let (cluster, path) = (self.root.join(name.split('/').next().unwrap_or_default()), self.root.join(&name));
+        let cluster = self.root.join(name.split('/').next().unwrap_or_default());
+        let path = self.root.join(&name);
         Box::pin(async move {
             let thread = self.threads.clone().acquire_owned().await;
             let run = move || match (work(&cluster, &path), thread).0 {

@@ -43,7 +43,8 @@ impl Needs {
     /// Returns true if the records of the damaged chunk may have left the disks.
     #[must_use]
     pub fn has_lost_released(&self) -> bool {
-        let (object, end) = (self.chunk_error.as_ref().and_then(ArchiveError::object), self.track.chain.released_end());
+        let object = self.chunk_error.as_ref().and_then(ArchiveError::object);
+        let end = self.track.chain.released_end();
         end.offset > self.track.start_max.1
             && self.chunks.iter().any(|chunk| chunk.name.index < end.index && object == Some(&chunk.url()))
     }
@@ -132,7 +133,8 @@ impl Archive {
     async fn check_pieces(&self, inventory: &mut Inventory, is_read: impl Fn(Piece) -> bool) {
         let pieces =
             inventory.values().flat_map(|needs| &needs.pieces).copied().filter(|piece| is_read(*piece)).collect();
-        let (mut all, mut errors) = (self.read_pieces(pieces), BTreeMap::new());
+        let mut all = self.read_pieces(pieces);
+        let mut errors = BTreeMap::new();
         while let Some((piece, read)) = all.next().await {
             errors.extend(read.err().map(|error| (piece.pack, error)));
         }

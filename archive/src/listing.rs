@@ -37,9 +37,12 @@ pub(crate) async fn follow(
 ) -> Result<Chunks, ArchiveError> {
     let unset =
         || ArchiveError::NotFound("neither archive.url nor archive.restore_from is set; set it again".to_owned());
-    let (own, after) = (places.first().ok_or_else(unset)?, known.map(ChunkName::text).unwrap_or_default());
+    let own = places.first().ok_or_else(unset)?;
+    let after = known.map(ChunkName::text).unwrap_or_default();
     // Not every origin exists in every location, so an error counts only if a chunk is found nowhere.
-    let (mut listed, mut failure, mut reachable) = (HashMap::new(), None, Vec::new());
+    let mut listed = HashMap::new();
+    let mut failure = None;
+    let mut reachable = Vec::new();
     for place in places.iter().rev() {
         match place.archive.list(&directory_of(place.partition), &after).await {
             Ok(names) => {
@@ -52,7 +55,8 @@ pub(crate) async fn follow(
             Err(error) => failure = Some(error),
         }
     }
-    let (mut chunks, mut next) = (Chunks::default(), Some(last));
+    let mut chunks = Chunks::default();
+    let mut next = Some(last);
     while let Some(name) = next.take().filter(|name| Some(*name) != known) {
         let mut found = listed.remove(&name.id).filter(|found| found.name == name);
         // A listing may be out of date.

@@ -20,7 +20,8 @@ impl Pace {
 
     /// Counts a step of one stage, and blocks until the next may begin.
     pub(crate) fn pause(&self, bytes: usize) {
-        let (counted, now) = (bytes as u64 / Self::STAGES, Instant::now());
+        let counted = bytes as u64 / Self::STAGES;
+        let now = Instant::now();
         if let Some(due) = self.0.as_ref().and_then(|budget| budget.spend(BackgroundWork::Upload, counted, now)) {
             std::thread::sleep((due - now).min(PAUSE_PER_BYTE_MAX * bytes as u32));
         }

@@ -129,7 +129,9 @@ impl Archive {
         (round, node, number): (u64, NodeId, u64),
         runs: Vec<Vec<Frame>>,
     ) -> Result<Vec<Piece>, ArchiveError> {
-        let (pack, format, pace) = ([round, node.0, number], self.format, self.pace.clone());
+        let pack = [round, node.0, number];
+        let format = self.format;
+        let pace = self.pace.clone();
         let encode = move || {
             let mut bytes = Vec::new();
             let place = |run: &Vec<Frame>| {
@@ -150,7 +152,8 @@ impl Archive {
     /// # Errors
     /// If the store fails. Damage is reported only when a piece is used.
     pub async fn pieces(&self, pieces: Vec<Piece>) -> Result<Pieces, ArchiveError> {
-        let (mut all, mut read) = (self.read_pieces(pieces), BTreeMap::new());
+        let mut all = self.read_pieces(pieces);
+        let mut read = BTreeMap::new();
         while let Some((piece, bytes)) = all.next().await {
             match bytes {
                 Err(error) if !error.is_damage() => return Err(error),
@@ -177,7 +180,9 @@ impl Archive {
 
     async fn read_neighbors(&self, pieces: Vec<Piece>) -> Vec<ReadPiece> {
         let (Some(first), Some(last)) = (pieces.first(), pieces.last()) else { return Vec::new() };
-        let (path, start, wanted) = (first.path(), first.part.position, pieces.clone());
+        let path = first.path();
+        let start = first.part.position;
+        let wanted = pieces.clone();
         let read = async {
             let bytes = self.get(&path, Some(start..last.part.range(0).end)).await?;
             // Copied, so that the gaps are freed.

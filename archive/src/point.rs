@@ -129,7 +129,8 @@ impl Archive {
         previous: Option<&Snapshot>,
         is_full: bool,
     ) -> Result<Snapshot, ArchiveError> {
-        let (base, empty) = (previous.filter(|_| !is_full), Contents::default());
+        let base = previous.filter(|_| !is_full);
+        let empty = Contents::default();
         let (full, old) = base.map_or((name, &empty), |base| (base.full, &base.contents));
         let point = Point {
             name,
@@ -185,9 +186,15 @@ impl Archive {
         wanted: impl Fn(PartitionId) -> bool,
     ) -> Result<Snapshot, ArchiveError> {
         let (mut point, hash) = self.point(name).await?;
-        let (mut earlier, mut depth) = (self.read_points(Vec::new()), 0);
-        let (full, mut catalog, mut tracks, mut groups) = (point.full, None, BTreeMap::new(), BTreeMap::new());
-        let (repairs, mut pieces, mut first_round) = (point.repairs, BTreeMap::<_, Vec<Piece>>::new(), full.round);
+        let mut earlier = self.read_points(Vec::new());
+        let mut depth = 0;
+        let full = point.full;
+        let mut catalog = None;
+        let mut tracks = BTreeMap::new();
+        let mut groups = BTreeMap::new();
+        let repairs = point.repairs;
+        let mut pieces = BTreeMap::<_, Vec<Piece>>::new();
+        let mut first_round = full.round;
         loop {
             if point.name.round >= full.round {
                 depth += u32::from(point.name != full);
@@ -209,7 +216,8 @@ impl Archive {
             if point.name.round <= first_round {
                 break;
             }
-            let (round, mut next) = (point.name.previous, earlier.next().await);
+            let round = point.name.previous;
+            let mut next = earlier.next().await;
             if next.is_none() {
                 earlier = self.read_points(self.points(first_round..=round).await?.into_iter().rev().collect());
                 next = earlier.next().await;

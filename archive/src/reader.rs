@@ -132,9 +132,11 @@ impl Reader {
     /// If the store fails.
     pub async fn chunks(&self, chain: &Chain, log_start_offset: u64) -> Result<Arc<Chunks>, ArchiveError> {
         let Some((last, _)) = chain.released else { return Ok(Arc::default()) };
-        let (key, origins) = ((last.name.id, chain.origins.len() as u64), chain.origins.len());
+        let key = (last.name.id, chain.origins.len() as u64);
+        let origins = chain.origins.len();
         let fetch = || {
-            let (places, known) = (self.archives.places(self.owner, &chain.origins), self.known.clone());
+            let places = self.archives.places(self.owner, &chain.origins);
+            let known = self.known.clone();
             let list = async move {
                 let is_first = |name: ChunkName| name.offset <= log_start_offset;
                 let earlier = Some(known.lock().clone()).filter(|known| known.1 == origins).unwrap_or_default().0;
@@ -209,7 +211,8 @@ impl Reader {
         blocks.retain(|block| start.is_before(block.1.end.index, block.1.end.offset));
         let first = self.entries(blocks.first().ok_or_else(absent)?).await?;
         let skipped = first.partition_point(|entry| !start.is_before(entry.index + 1, entry.next_offset));
-        let (mut read, mut bytes) = (Vec::new(), 0);
+        let mut read = Vec::new();
+        let mut bytes = 0;
         // Copied, because a response that shared a block would keep all of it in memory.
         let mut add = |entry: &Frame| {
             bytes += entry.payload.len();
@@ -222,7 +225,8 @@ impl Reader {
             cache.release(blocks.remove(0).key());
             let mut is_reading = true;
             let count = BLOCKS_AHEAD * budget.step(2 * BLOCK_BYTES) / (2 * BLOCK_BYTES);
-            let (ahead, per_request) = (self.ahead(blocks, &chunks.list[next..]), count.div_ceil(REQUESTS_AHEAD));
+            let ahead = self.ahead(blocks, &chunks.list[next..]);
+            let per_request = count.div_ceil(REQUESTS_AHEAD);
             for (number, block) in ahead.iter().enumerate().take(count + 1 - per_request) {
                 // Only the nearest blocks are worth requests of their own.
                 if !self.download(&ahead[number..ahead.len().min(number + per_request)]) && number >= per_request {
@@ -256,7 +260,8 @@ impl Reader {
 
     /// Adds the blocks of later chunks as far as their headers are cached, and begins to download the next headers.
     fn ahead(&self, mut blocks: Vec<StoredBlock>, later: &[StoredChunk]) -> Vec<StoredBlock> {
-        let (headers, mut is_consecutive) = (&self.archives.caches.headers, true);
+        let headers = &self.archives.caches.headers;
+        let mut is_consecutive = true;
         let mut expected = blocks.len();
         for chunk in later {
             if expected >= 2 * BLOCKS_AHEAD {

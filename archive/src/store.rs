@@ -169,7 +169,8 @@ impl Location {
         request: impl Fn() -> BoxFuture<'a, io::Result<T>>,
         bytes: impl Fn(&T) -> usize,
     ) -> Result<T, ArchiveError> {
-        let (began, mut pause) = (Instant::now(), RETRY_PAUSE_MIN);
+        let began = Instant::now();
+        let mut pause = RETRY_PAUSE_MIN;
         loop {
             let attempt = request();
             let in_turn = async {
@@ -207,7 +208,9 @@ impl Location {
         after: &str,
         before: Option<&str>,
     ) -> Result<Vec<String>, ArchiveError> {
-        let (mut names, mut token, mut tokens) = (Vec::new(), None, HashSet::new());
+        let mut names = Vec::new();
+        let mut token = None;
+        let mut tokens = HashSet::new();
         let is_beyond = |name: &String| before.is_some_and(|before| name.as_str() >= before);
         loop {
             let list = || self.store.list_page(directory.to_owned(), after.to_owned(), token.clone());
@@ -316,13 +319,15 @@ impl Archive {
     }
 
     pub(crate) async fn put(&self, name: &str, data: Bytes) -> Result<(), ArchiveError> {
-        let (path, bytes) = (self.path(name), data.len());
+        let path = self.path(name);
+        let bytes = data.len();
         let put = || self.location.store.put_paced(path.clone(), data.clone(), self.pace.clone());
         self.location.request((Operation::Put, &path), put, |()| bytes).await
     }
 
     pub(crate) async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Bytes, ArchiveError> {
-        let (path, size) = (self.path(name), |data: &Option<Bytes>| data.as_ref().map_or(0, Bytes::len));
+        let path = self.path(name);
+        let size = |data: &Option<Bytes>| data.as_ref().map_or(0, Bytes::len);
         let get = || self.location.store.get(path.clone(), range.clone());
         self.location.request((Operation::Get, &path), get, size).await?.ok_or_else(|| self.missing(name))
     }

@@ -52,7 +52,8 @@ impl Summary {
         for topic in self.topics.iter_mut().filter(|topic| !topic.has_ended) {
             topic.has_ended = topics.as_mut().is_some_and(|topics| topics.remove(&topic.id).is_none());
             if !topic.has_ended {
-                (topic.last, topic.last_whole) = (point, whole.or(topic.last_whole));
+                topic.last = point;
+                topic.last_whole = whole.or(topic.last_whole);
             }
         }
         let begin = |(id, name)| Lifetime {
@@ -97,10 +98,13 @@ impl Archive {
         topics_of: TopicsOf,
         summarize_to: Option<u64>,
     ) -> Result<Vec<Lifetime>, ArchiveError> {
-        let (horizon, mut summary, mut from) = (self.horizon().await?, Summary::default(), 0);
+        let horizon = self.horizon().await?;
+        let mut summary = Summary::default();
+        let mut from = 0;
         for name in self.summaries(horizon).await?.into_iter().rev() {
             if let Some(found) = self.summary(name).await? {
-                (summary, from) = (found, name.round.saturating_add(1));
+                summary = found;
+                from = name.round.saturating_add(1);
                 break;
             }
         }
@@ -143,8 +147,8 @@ impl Archive {
     /// If the store fails.
     pub async fn lifetimes_of(&self, name: &TopicName, topics_of: TopicsOf) -> Result<Vec<Lifetime>, ArchiveError> {
         let named = |all: Vec<Lifetime>| all.into_iter().filter(|topic| topic.name == *name).collect::<Vec<_>>();
-        let (unsummarized, mut count) =
-            (if self.summaries(0).await?.is_empty() { self.kept().await? } else { Vec::new() }, POINTS_MAX);
+        let unsummarized = if self.summaries(0).await?.is_empty() { self.kept().await? } else { Vec::new() };
+        let mut count = POINTS_MAX;
         while 2 * count < unsummarized.len() {
             let mut summary = Summary::default();
             self.summarize(&mut summary, &unsummarized[unsummarized.len() - count..], topics_of).await?;
@@ -173,7 +177,8 @@ impl Archive {
     /// If the store fails, or the point may be one of a newer format.
     pub async fn point_with(&self, hash: &str) -> Result<Option<PointName>, ArchiveError> {
         let horizon = self.horizon().await?;
-        let (summaries, mut known) = (self.summaries(horizon).await?, BTreeSet::new());
+        let summaries = self.summaries(horizon).await?;
+        let mut known = BTreeSet::new();
         let recent = summaries.last().map_or(horizon, |last| last.round);
         if let Some(found) = self.search(self.points(recent..=u64::MAX).await?, hash).await? {
             return Ok(Some(found));
@@ -196,7 +201,8 @@ impl Archive {
 
     async fn search(&self, mut names: Vec<PointName>, hash: &str) -> Result<Option<PointName>, ArchiveError> {
         names.reverse();
-        let (mut points, mut result) = (self.read_points(names), Ok(None));
+        let mut points = self.read_points(names);
+        let mut result = Ok(None);
         while let Some((name, read)) = points.next().await {
             match if_intact(read) {
                 Ok(Some((_, found))) if found.to_string().eq_ignore_ascii_case(hash) => return Ok(Some(name)),

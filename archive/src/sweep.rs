@@ -52,7 +52,8 @@ impl Archive {
         is_deleted: impl Fn(TopicId) -> bool,
         is_spared: impl Fn(PartitionId, &Track) -> bool,
     ) -> Result<usize, ArchiveError> {
-        let (round, first_round) = (horizon.name.round, horizon.first_round());
+        let round = horizon.name.round;
+        let first_round = horizon.first_round();
 
         self.delete_if(HORIZONS, |text| numbers_of(text).is_some_and(|[of_name]| of_name < round)).await?;
         let mut deleted = 0;

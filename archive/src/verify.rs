@@ -73,7 +73,8 @@ impl Archive {
         let kept = self.points(horizon..=u64::MAX).await?;
         let report = Report { points_total: kept.len() as u64, ..Report::default() };
         let verifier = Verifier { archive: self, report: Mutex::new((report, progress)) };
-        let (mut partitions, mut pieces) = (BTreeMap::<_, Partition>::new(), Vec::new());
+        let mut partitions = BTreeMap::<_, Partition>::new();
+        let mut pieces = Vec::new();
         // Later points name only what has changed.
         if let Some(name) = kept.first()
             && let Some(first) = verifier.note(self.snapshot(*name, |_| true).await)?
@@ -83,12 +84,14 @@ impl Archive {
                 partitions.entry(partition).or_default().add(Some(track));
             }
         }
-        let (mut has_expected, mut last_round, mut newest) = (false, 0, None);
+        let mut has_expected = false;
+        let mut last_round = 0;
+        let mut newest = None;
         for names in kept.chunks(POINTS_AT_ONCE) {
             let mut points = self.read_points(names.to_vec());
             while let Some((name, read)) = points.next().await {
-                let (before, follows) =
-                    (newest.take(), std::mem::replace(&mut last_round, name.round) == name.previous);
+                let before = newest.take();
+                let follows = std::mem::replace(&mut last_round, name.round) == name.previous;
                 if !follows && name.previous >= horizon.max(1) {
                     verifier.note::<()>(Err(self.missing_point(name.previous)))?;
                 }
@@ -149,7 +152,8 @@ impl<P: FnMut(&Report)> Verifier<'_, P> {
         partitions: &mut BTreeMap<PartitionId, Partition>,
         pieces: Vec<Piece>,
     ) -> Result<(), ArchiveError> {
-        let (mut pieces, mut checks) = (self.archive.read_pieces(pieces), Vec::new());
+        let mut pieces = self.archive.read_pieces(pieces);
+        let mut checks = Vec::new();
         while let Some((piece, read)) = pieces.next().await {
             self.note(read)?;
             self.report.lock().0.bytes += piece.bytes();

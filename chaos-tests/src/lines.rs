@@ -208,7 +208,8 @@ impl<'a> Checker<'a> {
             let byte = value.iter().zip(expected).take_while(|(ours, theirs)| ours == theirs).count();
             return Err(Violation::Altered { record, partition, offset, line, byte });
         }
-        let (word, bit) = ((line - 1) as usize / 64, 1 << ((line - 1) % 64));
+        let word = (line - 1) as usize / 64;
+        let bit = 1 << ((line - 1) % 64);
         if self.arrived[word] & bit != 0 {
             return Err(Violation::Duplicate { record, partition, offset, line });
         }

@@ -93,7 +93,8 @@ async fn clients_that_have_to_log_in_lose_nothing_when_nodes_are_killed_and_link
 async fn histories_are_in_order_when_real_files_are_damaged_and_lost() {
     let _alone = alone().await;
     let directory = Results::new();
-    let (results, faults) = (directory.path(), "damage,fail-sync,pause,stop,wipe");
+    let results = directory.path();
+    let faults = "damage,fail-sync,pause,stop,wipe";
     let run =
         ["run", "--clients", "quorate", "--seed", "6", "--nemesis", faults, "--seconds", "12", "--results", results];
     let ran = Cli::of(&binary("quorate-chaos")).within(RUN_MAX).run(&run, b"").await;

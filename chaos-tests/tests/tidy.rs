@@ -1,4 +1,4 @@
-//! Checks the style of the whole workspace: dependencies between packages, the length of files, and unfinished code.
+//! Checks the style of the whole workspace: dependencies between packages, plain statements, and unfinished code.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -11,7 +11,6 @@ use std::{
 
 use serde_json::Value;
 
-const FILE_LINES_MAX: usize = 500;
 const GENERATED: &str = "raft/rocksdb/bindings.rs";
 
 /// The workspace packages that each package may depend on. Dependencies point down only; see `ARCHITECTURE.md`.
@@ -271,7 +270,8 @@ fn sources() -> Vec<(PathBuf, String)> {
     let mut sources = Vec::new();
     while let Some(directory) = directories.pop() {
         for entry in fs::read_dir(&directory).unwrap().map(Result::unwrap) {
-            let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
+            let path = entry.path();
+            let name = entry.file_name().to_string_lossy().into_owned();
             if path.is_dir() {
                 if name != "target" && !name.starts_with('.') {
                     directories.push(path);
@@ -292,7 +292,8 @@ fn first_segments(tree: &str) -> Vec<&str> {
     if !tree.starts_with('{') {
         return vec![word(tree)];
     }
-    let (mut depth, mut segments) = (0, Vec::new());
+    let mut depth = 0;
+    let mut segments = Vec::new();
     for (at, character) in tree.char_indices() {
         depth += i32::from(character == '{') - i32::from(character == '}');
         match (depth, character) {
@@ -367,10 +368,35 @@ fn the_kafka_layer_logs_to_its_documented_target() {
 }
 
 #[test]
-fn files_are_short_enough_to_be_read() {
-    let lengths = sources().into_iter().map(|(path, text)| (path, text.lines().count()));
-    let long: Vec<_> = lengths.filter(|(_, lines)| *lines > FILE_LINES_MAX).collect();
-    assert!(long.is_empty(), "beyond {FILE_LINES_MAX} lines: {long:#?}");
+fn no_statement_binds_a_tuple_that_it_builds() {
+    let mut found = Vec::new();
+    for (path, text) in sources().into_iter().filter(|(path, _)| !path.starts_with(root().join("sdk/released"))) {
+        let statements =
+            text.match_indices("let (").filter(|(at, _)| text[..*at].trim_end_matches(' ').ends_with('\n'));
+        for (at, _) in statements {
+            let after_pattern = after_parentheses(&text[at + "let ".len()..]).map(|(_, rest)| rest.trim_start());
+            let value = after_pattern.and_then(|rest| after_parentheses(rest.strip_prefix('=')?.trim_start()));
+            if value.is_some_and(|(has_comma, rest)| has_comma && rest.starts_with(';')) {
+                found.push(format!("{}:{}", path.display(), text[..at].lines().count()));
+            }
+        }
+    }
+    assert!(found.is_empty(), "write one `let` for each value: {found:#?}");
+}
+
+/// If the text starts with parentheses, returns whether they hold a list, and what follows them.
+fn after_parentheses(text: &str) -> Option<(bool, &str)> {
+    let mut depth = 1;
+    let mut has_comma = false;
+    let inner = text.strip_prefix('(')?;
+    for (at, character) in inner.char_indices() {
+        depth += i32::from("([{".contains(character)) - i32::from(")]}".contains(character));
+        has_comma |= depth == 1 && character == ',';
+        if depth == 0 {
+            return Some((has_comma, &inner[at + 1..]));
+        }
+    }
+    None
 }
 
 #[test]

@@ -108,8 +108,11 @@ impl FakeNode {
     /// Reports one replica move, until `tasks` is asked for the next time.
     fn begin_tasks(&self) {
         let Ok(name) = "orders".parse() else { return };
-        let (to, from) = (Some(self.this), Some(NodeId(2)));
-        let (state, bytes_done, bytes_total) = (MoveState::CatchingUp, 1 << 20, 4 << 20);
+        let to = Some(self.this);
+        let from = Some(NodeId(2));
+        let state = MoveState::CatchingUp;
+        let bytes_done = 1 << 20;
+        let bytes_total = 4 << 20;
         let row = MoveInfo { topic: TopicId(1), name, partition: 0, state, to, from, bytes_done, bytes_total };
         self.state().tasks = TasksResponse { moves: vec![row], evening: true, ..TasksResponse::default() };
     }
@@ -179,7 +182,8 @@ impl QuorateApi for FakeNode {
             let topics = Vec::new();
             let settings =
                 MemberSettings { instance: None, client, topics, session_timeout: time, rebalance_timeout: time };
-            let (assigned, revoking) = (Vec::new(), Vec::new());
+            let assigned = Vec::new();
+            let revoking = Vec::new();
             group.members.push(MemberInfo { id: MemberId(7), settings, epoch: 1, assigned, revoking });
         }
         Ok(response)

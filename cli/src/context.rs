@@ -73,7 +73,8 @@ pub(crate) struct Context {
 impl Context {
     pub(crate) fn new(global: &GlobalArgs) -> Self {
         let cluster = ClusterChoice { servers: global.server.clone(), context: global.context.clone() };
-        let (timeout, format) = (global.timeout, global.output);
+        let timeout = global.timeout;
+        let format = global.output;
         Self { cluster, timeout, began: Instant::now(), asked: Arc::default(), saved: Arc::default(), format }
     }
 

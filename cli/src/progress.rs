@@ -70,7 +70,8 @@ impl Progress {
     /// The expected time for the rest, at the speed so far.
     fn time_remaining(&self, began: Instant, done_at_first: u64) -> Option<Duration> {
         let (done, total) = self.bytes();
-        let (moved, rest) = (done.checked_sub(done_at_first)?, total.checked_sub(done)?);
+        let moved = done.checked_sub(done_at_first)?;
+        let rest = total.checked_sub(done)?;
         (moved > 0).then(|| began.elapsed().mul_f64(rest as f64 / moved as f64))
     }
 }
@@ -198,7 +199,8 @@ async fn look(
     wait: Duration,
     done: impl Fn(&Tasks, &ClusterInfo) -> bool,
 ) -> Result<Followed, Failure> {
-    let (began, mut heard) = (Instant::now(), Instant::now());
+    let began = Instant::now();
+    let mut heard = Instant::now();
     let mut progress = Progress::default();
     let mut done_at_first = None;
     let mut display = Display::new(context.format);

@@ -46,7 +46,8 @@ fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
 
 /// Returns the string literals of Rust source, each with a flag that is true if it is a help text.
 fn literals(source: &str) -> Vec<(String, bool)> {
-    let (mut found, mut at) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut at = 0;
     while let Some(next) = source[at..].find(['"', '\'', '/']) {
         let (before, rest) = source.split_at(at + next);
         at = before.len() + 1;
@@ -73,7 +74,8 @@ fn literals(source: &str) -> Vec<(String, bool)> {
 
 /// Returns the text up to the closing quote, and the length of its source.
 fn unescaped(source: &str) -> (String, usize) {
-    let (mut text, mut signs) = (String::new(), source.char_indices().peekable());
+    let mut text = String::new();
+    let mut signs = source.char_indices().peekable();
     loop {
         match signs.next().unwrap() {
             (at, '"') => return (text, at + 1),
@@ -111,7 +113,9 @@ fn words(command: &str) -> Vec<String> {
     for (placeholder, value) in PLACEHOLDERS {
         command = command.replace(placeholder, value);
     }
-    let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
+    let mut words = Vec::new();
+    let mut word = String::new();
+    let mut quote = None;
     let mut signs = command.chars();
     while let Some(sign) = signs.next() {
         match (sign, quote) {
@@ -148,7 +152,8 @@ fn check(command: &str, is_help: bool) -> Result<(), String> {
 fn every_recommended_command_is_accepted_by_its_parser() {
     let mut paths = Vec::new();
     sources(Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap(), &mut paths);
-    let (mut count, mut wrong) = (0, Vec::new());
+    let mut count = 0;
+    let mut wrong = Vec::new();
     for path in paths {
         let source = fs::read_to_string(&path).unwrap();
         for (text, is_help) in literals(source.split("\nmod tests {").next().unwrap()) {

@@ -103,7 +103,8 @@ pub(crate) struct Search {
 
 impl Search {
     pub(crate) fn new(filter: RecordFilter, follows: bool) -> Self {
-        let (shown_at, is_terminal) = (Instant::now(), io::stderr().is_terminal());
+        let shown_at = Instant::now();
+        let is_terminal = io::stderr().is_terminal();
         Self {
             filter,
             total: None,

@@ -493,6 +493,7 @@ const fn assert_default(default: u64, bounds: &RangeInclusive<u64>) {
 
 /// Asserts that a default duration is within its bounds.
 const fn assert_default_time(default: Duration, bounds: &RangeInclusive<Duration>) {
-    let (least, most) = (bounds.start().as_nanos(), bounds.end().as_nanos());
+    let least = bounds.start().as_nanos();
+    let most = bounds.end().as_nanos();
     assert!(least <= default.as_nanos() && default.as_nanos() <= most, "the default must be within the bounds");
 }

@@ -270,7 +270,9 @@ impl NodeConfig {
     fn validate_seeds(&self) -> Result<(), NodeConfigError> {
         for (key, nodes) in [("seeds", &self.seeds), ("join", &self.join)] {
             if nodes.len() > NODES_MAX as usize {
-                let (found, min, max) = (format!("{} addresses", nodes.len()), "1".into(), NODES_MAX.to_string());
+                let found = format!("{} addresses", nodes.len());
+                let min = "1".into();
+                let max = NODES_MAX.to_string();
                 return Err(OutOfBounds { key, found, min, max }.into());
             }
             let mut seen = BTreeSet::new();

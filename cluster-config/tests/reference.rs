@@ -28,7 +28,8 @@ const DECLARED: [(&str, &str); 12] = [
 
 /// The documentation of the public fields of a file.
 fn fields(source: &str) -> BTreeMap<String, String> {
-    let (mut found, mut doc) = (BTreeMap::new(), String::new());
+    let mut found = BTreeMap::new();
+    let mut doc = String::new();
     for line in source.lines().map(str::trim) {
         if let Some(text) = line.strip_prefix("///") {
             doc = format!("{doc} {}", text.trim()).trim().to_owned();
@@ -101,7 +102,9 @@ fn the_reference_of_topic_options_ends_with_their_table() {
             OptionClass::Rejected(reason) => format!("any other is rejected: {reason}"),
             _ => option.value_type.to_string(),
         };
-        let (name, class, default) = (option.name, option.class.name(), default.unwrap_or_default());
+        let name = option.name;
+        let class = option.class.name();
+        let default = default.unwrap_or_default();
         writeln!(page, "| `{name}` | {class} | {default} | {values} | {} |", option.description).unwrap();
     }
     snapbox::assert_data_eq!(page, snapbox::Data::read_from(&path, None).raw());

@@ -29,7 +29,8 @@ pub(crate) async fn check(request: Request, next: Next) -> Result<Response, Prob
         return Ok(next.run(request).await);
     }
     let headers = request.headers();
-    let (if_match, if_none_match) = (headers.typed_get::<IfMatch>(), headers.typed_get::<IfNoneMatch>());
+    let if_match = headers.typed_get::<IfMatch>();
+    let if_none_match = headers.typed_get::<IfNoneMatch>();
     let response = next.run(request).await;
     if !response.status().is_success() {
         return Ok(response);
@@ -51,7 +52,8 @@ pub(crate) async fn check(request: Request, next: Next) -> Result<Response, Prob
 }
 
 fn check_change(method: &Method, path: &str, headers: &HeaderMap) -> Result<(), Problem> {
-    let (is_put, is_of_topic) = (method == Method::PUT, path.starts_with("/v1/topics/"));
+    let is_put = method == Method::PUT;
+    let is_of_topic = path.starts_with("/v1/topics/");
     let is_append = method == Method::POST && is_of_topic && path.ends_with("/records");
     let is_none_match_true = |value: &HeaderValue| match value.as_bytes().contains(&b'*') {
         true => (is_put && is_of_topic || is_append && path.split('/').nth(4) == Some("keys")) && value == "*",

@@ -94,7 +94,9 @@ pub fn router_with(watch: Arc<Watch>, settings: Settings) -> Router {
     let host = watch.host().clone();
     let clients = Arc::new(Clients::new(host.clone()));
     let memory = Arc::new(Memory::new(bytes_in_flight));
-    let (tails, searches, lags) = (Arc::default(), Arc::default(), Arc::default());
+    let tails = Arc::default();
+    let searches = Arc::default();
+    let lags = Arc::default();
     let shared = Shared { host, clients, memory, tails, spare_ids: Arc::default(), watch, searches, lags };
     let guard = Arc::new(guard::Guard::new(hosts, cors_origins));
     let (routes, document) = openapi::routes();

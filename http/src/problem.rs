@@ -295,7 +295,9 @@ impl IntoResponse for Problem {
             self.detail = format!("{}; {advice}", self.detail);
         }
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let (after, end_offset, unreadable) = (self.after, self.end_offset, self.unreadable.clone());
+        let after = self.after;
+        let end_offset = self.end_offset;
+        let unreadable = self.unreadable.clone();
         let mut response = (status, self.json()).into_response();
         // For the layers that adapt errors to a proxy or an `EventSource`.
         response.extensions_mut().insert(self);

@@ -77,7 +77,8 @@ pub(crate) fn base_url(headers: &HeaderMap, visitor: &Visitor) -> String {
 
 /// Adapts a response to the address at which the client reaches the node.
 pub(crate) async fn relocate(request: Request, next: Next) -> Result<Response, Problem> {
-    let (prefix, is_https) = (prefix(request.headers())?, is_https(request.headers()));
+    let prefix = prefix(request.headers())?;
+    let is_https = is_https(request.headers());
     let mut response = next.run(request).await;
     for (name, value) in response.headers_mut().iter_mut().filter(|_| is_https || !prefix.is_empty()) {
         let Ok(text) = value.to_str() else { continue };

@@ -77,8 +77,14 @@ struct Window {
 
 impl Default for BackgroundBudget {
     fn default() -> Self {
-        let (window, baseline, due) = Default::default();
-        Self(Mutex::new(State { rate: RATE_MAX, append_rate: 0.0, began: Instant::now(), window, baseline, due }))
+        Self(Mutex::new(State {
+            rate: RATE_MAX,
+            append_rate: 0.0,
+            began: Instant::now(),
+            window: Default::default(),
+            baseline: Default::default(),
+            due: Default::default(),
+        }))
     }
 }
 
@@ -134,7 +140,8 @@ impl State {
             return;
         }
         let Window { slowest_append, appended_bytes, background_bytes } = std::mem::take(&mut self.window);
-        let (kinds, seconds) = (self.active_kinds(), elapsed.as_secs_f64());
+        let kinds = self.active_kinds();
+        let seconds = elapsed.as_secs_f64();
         let mut idle_windows = elapsed.div_duration_f64(WINDOW) as i32;
         if let Some(latency) = slowest_append {
             let is_undisturbed = kinds == 0.0 || self.rate <= RATE_MIN;
@@ -149,7 +156,8 @@ impl State {
             idle_windows -= 1;
         }
         self.rate = (self.rate.max(RATE_MIN) * 2_f64.powi(idle_windows)).min(RATE_MAX);
-        (self.began, self.append_rate) = (now, appended_bytes as f64 / seconds);
+        self.began = now;
+        self.append_rate = appended_bytes as f64 / seconds;
     }
 }
 
@@ -166,8 +174,11 @@ mod tests {
         append_bytes: u64,
         latency_ms: fn(u64) -> Option<u32>,
     ) -> [u64; N] {
-        let (budget, began) = (BackgroundBudget::default(), Instant::now());
-        let (mut due, mut done, mut recent) = ([Some(began + 1_000 * MILLISECOND); N], [0; N], [0; 100]);
+        let budget = BackgroundBudget::default();
+        let began = Instant::now();
+        let mut due = [Some(began + 1_000 * MILLISECOND); N];
+        let mut done = [0; N];
+        let mut recent = [0; 100];
         for tick in 0..21_000 {
             let now = began + tick * MILLISECOND;
             if let Some(ms) = latency_ms(recent.iter().sum::<u64>() / 100_000) {
@@ -200,7 +211,8 @@ mod tests {
 
     #[test]
     fn the_latency_of_an_earlier_burst_is_not_the_baseline() {
-        let (budget, began) = (BackgroundBudget::default(), Instant::now());
+        let budget = BackgroundBudget::default();
+        let began = Instant::now();
         for window in 0..130 {
             budget.note_append(100, if window < 100 { 200 } else { 2 } * MILLISECOND, began + window * WINDOW);
         }

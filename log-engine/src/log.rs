@@ -190,7 +190,8 @@ impl Log {
         self.write(&state, position, parts, Some(done));
         if !state.next_prepared && state.active().extent.end >= self.shared.segment_bytes() / 2 {
             state.next_prepared = true;
-            let (log, number) = (self.shared.clone(), state.next_number);
+            let log = self.shared.clone();
+            let number = state.next_number;
             self.shared.maintenance.push(MaintenanceJob::Prepare { log, number });
         }
         state.check();
@@ -218,7 +219,8 @@ impl Log {
     /// recovery would mistake later damage to the last entries for a torn tail. Call it about once a second.
     pub fn mark_if_idle(&self) {
         let mut state = self.shared.lock();
-        let (number, end) = (state.active().extent.number, state.active().extent.end);
+        let number = state.active().extent.number;
+        let end = state.active().extent.end;
         let synced = state.durable.segment == number && state.durable.position == end;
         if state.unmarked && synced && state.vote.is_some() && self.shared.failure().is_none() {
             state.unmarked = false;
@@ -348,7 +350,8 @@ impl Log {
         let NewSegment { file, header, base_index } = log_state.restart(start);
         self.shared.holes().clear();
         let checkpoint = log_state.checkpoint(base_index, state);
-        let (log, mark) = (self.shared.clone(), Self::mark(&log_state));
+        let log = self.shared.clone();
+        let mark = Self::mark(&log_state);
         let roll = Roll { log, file, header, mark, finished: Vec::new(), dropped, index: None, checkpoint };
         self.writer.push(Job::Roll(Box::new(roll)));
         let position = log_state.active().extent.end;
@@ -386,7 +389,9 @@ impl Log {
         if parts.is_empty() && done.is_none() {
             return;
         }
-        let (log, file, mark) = (self.shared.clone(), state.active().file.clone(), Self::mark(state));
+        let log = self.shared.clone();
+        let file = state.active().file.clone();
+        let mark = Self::mark(state);
         self.writer.push(Job::Write(WriteJob { log, file, position, parts, mark, done }));
     }
 
@@ -401,7 +406,9 @@ impl Log {
             index: std::mem::take(&mut state.index),
         });
         let NewSegment { file, header, base_index } = state.roll();
-        let (log, mark, finished) = (self.shared.clone(), Self::mark(state), vec![sealed.file]);
+        let log = self.shared.clone();
+        let mark = Self::mark(state);
+        let finished = vec![sealed.file];
         let roll = Roll { log, file, header, mark, finished, dropped, index, checkpoint: None };
         self.writer.push(Job::Roll(Box::new(roll)));
         base_index

@@ -182,14 +182,16 @@ fn next_finished(log: &Shared, number: u64) -> Option<(Stretch, u64)> {
     let mut pairs = state.segments.windows(2);
     // A segment's bytes are durable before its successor is.
     let pair = pairs.find(|pair| pair[0].extent.number >= number && pair[1].extent.number <= state.durable.segment)?;
-    let (file, extent) = (pair[0].file.clone(), pair[0].extent);
+    let file = pair[0].file.clone();
+    let extent = pair[0].extent;
     Some((Stretch { file, extent, point: None, finished: true }, pair[1].extent.base_index))
 }
 
 /// The part of the active segment that is on stable storage, if it has entries and at least this number, and the log index after them.
 fn durable_part(log: &Shared, number: u64) -> Option<(Stretch, u64)> {
     let state = log.lock();
-    let (active, end_index) = (state.active(), state.durable.through? + 1);
+    let active = state.active();
+    let end_index = state.durable.through? + 1;
     let extent = SegmentExtent { end: state.durable.position, ..active.extent };
     (extent.number >= number && extent.number == state.durable.segment && end_index > extent.base_index)
         .then(|| (Stretch { file: active.file.clone(), extent, point: None, finished: false }, end_index))

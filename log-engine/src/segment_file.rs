@@ -115,7 +115,8 @@ impl SegmentFile {
             }
         }
         // Before the sync: it may miss bytes that are written meanwhile.
-        let (journaled, end) = (self.journaled.swap(false, AcqRel), self.end.load(Acquire));
+        let journaled = self.journaled.swap(false, AcqRel);
+        let end = self.end.load(Acquire);
         // Unlike a failed sync, a failed write loses nothing, and can be repeated.
         handle.flush().inspect_err(|_| self.set_journaled())?;
         match handle.file().sync_data() {
@@ -174,7 +175,8 @@ impl SegmentFile {
 
     /// Returns the synced bytes that no earlier call has returned, if there are enough to justify a system call.
     pub(crate) fn take_evictable(&self) -> Option<Range<u64>> {
-        let (from, to) = (self.evicted_to.load(Relaxed), self.synced_to() / PAGE * PAGE);
+        let from = self.evicted_to.load(Relaxed);
+        let to = self.synced_to() / PAGE * PAGE;
         // Two syncs may race here. Only one of them evicts.
         let is_due = to >= from + EVICTION_BYTES_MIN;
         (is_due && self.evicted_to.compare_exchange(from, to, Relaxed, Relaxed).is_ok()).then_some(from..to)

@@ -115,7 +115,9 @@ impl State {
         assert!(frame.kind.is_entry(), "a local frame is not an entry");
         assert!(self.terms.last().is_none_or(|start| start.term <= frame.term), "terms never go back");
         self.time_ms = self.time_ms.max(frame.leader_time_ms);
-        let (mark, time_ms, offset) = (self.mark(), self.time_ms, self.end_offset);
+        let mark = self.mark();
+        let time_ms = self.time_ms;
+        let offset = self.end_offset;
         let position = self.extent().end;
         self.index.observe(IndexPoint { index: frame.index, offset, time_ms, position });
         let extent = self.extent();
@@ -142,7 +144,8 @@ impl State {
     }
 
     fn push_local(&mut self, kind: FrameKind, payload: [u8; 24]) -> Bytes {
-        let (next_index, mark) = (self.next_index, self.mark());
+        let next_index = self.next_index;
+        let mark = self.mark();
         let extent = self.extent();
         let (bytes, checksum) = encode_local(kind, payload, next_index, next_frame_context(extent, mark));
         extent.end_checksum = checksum;
@@ -162,7 +165,10 @@ impl State {
 
     /// Discards the whole log and starts a new one at `start`. The vote stays, and segment numbers continue.
     pub(crate) fn restart(&mut self, start: LogStart) -> NewSegment {
-        (self.start, self.next_index, self.end_offset, self.time_ms) = (start, start.index, start.offset, 0);
+        self.start = start;
+        self.next_index = start.index;
+        self.end_offset = start.offset;
+        self.time_ms = 0;
         self.durable_start = start.index;
         self.segments.clear();
         self.terms.clear();
@@ -212,10 +218,13 @@ impl State {
         let dropped = self.segments.split_off(keep).into_iter().map(|segment| segment.file).collect();
         let extent = self.extent();
         assert_eq!(end.segment, extent.number, "the last entry kept is in the last segment kept");
-        (extent.end, extent.end_checksum) = (end.position, end.checksum);
+        extent.end = end.position;
+        extent.end_checksum = end.checksum;
         self.index.truncate_from(from);
         self.tail.truncate_from(from);
-        (self.next_index, self.end_offset, self.time_ms) = (from, offset, end.time_ms);
+        self.next_index = from;
+        self.end_offset = offset;
+        self.time_ms = end.time_ms;
         self.terms.truncate(self.terms.partition_point(|start| start.index < from));
         self.generation += 1;
         self.durable.through = self.durable.through.min(from.checked_sub(1));
@@ -240,7 +249,8 @@ impl State {
     /// of the log that has a checkpoint. Both the start and the segment must be on stable storage, since a crash before
     /// that would need the older segments.
     pub(crate) fn trim_base(&self) -> Option<Segment> {
-        let (start, durable) = (self.durable_start, self.durable.segment);
+        let start = self.durable_start;
+        let durable = self.durable.segment;
         let could_be = |segment: &&Segment| {
             segment.checkpointed && segment.extent.base_index <= start && segment.extent.number <= durable
         };

@@ -78,7 +78,8 @@ fn batch_of(record_count: usize) -> Bytes {
 }
 
 fn append(log: &Log, batch: &Bytes, record_count: u64) {
-    let (index, base_offset) = (log.next_index(), log.end_offset());
+    let index = log.next_index();
+    let base_offset = log.end_offset();
     let frame = Frame {
         kind: FrameKind::Batch,
         term: 1,
@@ -141,7 +142,8 @@ fn open_files() -> usize {
 fn appends_and_reads_allocate_nothing_for_a_record() {
     let _alone = alone();
     let counts = [10, 10_000].map(|record_count| {
-        let (directory, engine) = (tempfile::tempdir().unwrap(), engine());
+        let directory = tempfile::tempdir().unwrap();
+        let engine = engine();
         let log = open(&engine, directory.path(), 256 << 20);
         let batch = batch_of(record_count);
         let appended = allocations(&engine, &log, || append(&log, &batch, record_count as u64));
@@ -177,7 +179,8 @@ fn idle_logs_take_little_memory_and_a_bounded_number_of_files() {
 
     // Keep the other engine: its threads free memory when they end, and that would be counted.
     let engine = engine();
-    let (heap_before, files_before) = (heap(), open_files());
+    let heap_before = heap();
+    let files_before = open_files();
     let logs: Vec<Log> = (0..LOGS).map(|at| open(&engine, &path(at), SEGMENT)).collect();
     logs.iter().for_each(|log| settle(&engine, log));
     let each = (heap() - heap_before) / LOGS as isize;

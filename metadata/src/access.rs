@@ -103,7 +103,8 @@ impl MetadataState {
             Identity::User(login) => {
                 let user = self.user(&login.user)?;
                 let credential = user.credential(&login.credential)?;
-                let (public, only) = (self.anonymous_grants(), credential.only.as_deref());
+                let public = self.anonymous_grants();
+                let only = credential.only.as_deref();
                 Some(Rights { grants: &user.grants, public, only })
             }
         }

@@ -358,7 +358,8 @@ impl MetadataState {
     #[must_use]
     pub fn placed(&self) -> Vec<Placed> {
         let of_topic = |topic: &TopicRow| {
-            let (id, replication_factor) = (topic.id, topic.config.replication_factor);
+            let id = topic.id;
+            let replication_factor = topic.config.replication_factor;
             let placed = |(index, replicas): (u32, &Vec<Assignment>)| Placed {
                 partition: PartitionId { topic: id, index },
                 nodes: replicas.iter().map(|assignment| assignment.node).collect(),

@@ -75,7 +75,8 @@ async fn report(
     Ok(match kind {
         ReportKind::Plan => encode(&plan_for_cluster(archives, config).await?.0)?,
         ReportKind::Points => {
-            let (topic, mut all) = (argument.map(TopicName::parse).transpose()?, Vec::new());
+            let topic = argument.map(TopicName::parse).transpose()?;
+            let mut all = Vec::new();
             for archive in archives.sources().await? {
                 all.extend(periods(archives, &archive, topic.as_ref()).await?);
             }

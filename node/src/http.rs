@@ -68,12 +68,15 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Serves connections until the node stops.
 pub(crate) async fn serve(mut listener: Box<dyn Listener>, broker: Arc<Broker>, web: Arc<Web>) {
-    let (pending_slots, probes) = (Budget::new(PENDING_MAX), Budget::new(PROBES_MAX));
+    let pending_slots = Budget::new(PENDING_MAX);
+    let probes = Budget::new(PROBES_MAX);
     loop {
         match listener.accept().await {
             Ok((stream, from)) => {
                 let Some(pending) = pending_slots.of(from.into()).try_claim(1) else { continue };
-                let (broker, web, probes) = (broker.clone(), web.clone(), probes.clone());
+                let broker = broker.clone();
+                let web = web.clone();
+                let probes = probes.clone();
                 tokio::spawn(async move {
                     let Ok(Ok((first, stream, caller))) =
                         timeout(HEADER_TIMEOUT, read_prefix(&broker, stream, from)).await
@@ -120,7 +123,8 @@ async fn read_prefix(
             caller.who = broker.logins.identify_certificate(member, from.ip(), &certificate);
             // Later layers see only the user name, which other certificates may share, so watch the key here.
             if matches!(caller.who, Identity::Certified(_)) {
-                let (member, key) = (member.clone(), certificate.key());
+                let member = member.clone();
+                let key = certificate.key();
                 stream = Box::new(RevocableStream::new(stream, async move { until_key_is_known(&member, key).await }));
             }
         }
@@ -133,7 +137,8 @@ async fn read_prefix(
 async fn probe(broker: Arc<Broker>, stream: Stream, caller: Caller, slot: Claim) {
     let service = service_fn(move |request: Request<Incoming>| {
         let (head, _) = request.into_parts();
-        let (broker, caller) = (broker.clone(), caller.clone());
+        let broker = broker.clone();
+        let caller = caller.clone();
         async move { Ok::<_, Infallible>(metrics_auth::respond(broker, &caller, &head).await) }
     });
     let connection = http1::Builder::new()

@@ -113,7 +113,8 @@ fn collect_storage(samples: &mut Samples, member: &Member) {
     samples.add(&catalog::JOURNAL_MISSES, &[], engine.writers.journal_misses);
     samples.add(&catalog::SCRUBBED_BYTES, &[], engine.scrub_bytes);
     samples.add(&catalog::SCRUB_DAMAGES, &[], engine.scrub_damages);
-    let (syncs, bounds) = (engine.writers.sync_times, SYNC_TIME_BOUNDS_US.iter().map(|us| *us as f64 / 1e6));
+    let syncs = engine.writers.sync_times;
+    let bounds = SYNC_TIME_BOUNDS_US.iter().map(|us| *us as f64 / 1e6);
     samples.add(&catalog::FSYNC_DURATION, &[], Value::durations(syncs.sum_us, bounds, &syncs.counts));
 }
 

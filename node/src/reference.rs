@@ -32,7 +32,10 @@ fn the_metrics_reference_matches_the_catalog() {
                 _ => "",
             };
             let labels: Vec<_> = metric.labels.iter().map(|label| format!("`{label}`")).collect();
-            let (name, kind, labels, help) = (metric.name, metric.kind.as_str(), labels.join(", "), metric.help);
+            let name = metric.name;
+            let kind = metric.kind.as_str();
+            let labels = labels.join(", ");
+            let help = metric.help;
             writeln!(page, "| `quorate_{name}{suffix}` | {kind} | {labels} | {help} |").unwrap();
         }
     }
@@ -67,8 +70,10 @@ fn the_error_reference_matches_the_codes() {
         let error = ApiError::new(code, "");
         let retryable = if error.is_retryable() { "yes" } else { "no" };
         let outcome = if error.has_no_side_effects() { "none" } else { "unknown" };
-        let ((status, kind), kafka) = (quorate_http::problem_type(code), quorate_node_kafka::error_code(code));
-        let (status, description) = (status.as_u16(), description(&source, code));
+        let (status, kind) = quorate_http::problem_type(code);
+        let kafka = quorate_node_kafka::error_code(code);
+        let status = status.as_u16();
+        let description = description(&source, code);
         writeln!(page, "| `{code:?}` | {description} | {retryable} | {outcome} | {status} `{kind}` | `{kafka}` |")
             .unwrap();
     }

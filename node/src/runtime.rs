@@ -48,7 +48,8 @@ mod tests {
 
     #[test]
     fn a_single_thread_alternates_between_its_own_tasks_and_those_of_other_threads() {
-        let (runtime, (ran, order)) = (runtime_builder(Some(1)).build().unwrap(), channel());
+        let runtime = runtime_builder(Some(1)).build().unwrap();
+        let (ran, order) = channel();
         let spawn = |is_remote: bool| {
             let run = |ran: std::sync::mpsc::Sender<bool>| runtime.spawn(async move { ran.send(is_remote).unwrap() });
             vec![ran.clone(); 50].into_iter().map(run).collect::<Vec<_>>()

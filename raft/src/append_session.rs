@@ -37,7 +37,9 @@ impl RaftReplica {
     #[must_use]
     pub fn append_session<C: Send + 'static>(&self, answers: impl Answers) -> Sender<(Bytes, C)> {
         let (sender, receiver) = queue::<(Bytes, C)>(SESSION_REQUESTS_MAX);
-        let (raft, space, store) = (self.raft().clone(), self.space().clone(), self.store().clone());
+        let raft = self.raft().clone();
+        let space = self.space().clone();
+        let store = self.store().clone();
         tokio::spawn(Follower { replica: self.id(), raft, space, store }.serve(receiver, answers));
         sender
     }

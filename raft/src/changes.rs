@@ -125,7 +125,8 @@ mod tests {
     #[test]
     fn each_watcher_hears_of_each_changed_replica_once() {
         let changes = Changes::default();
-        let (one, two) = (changes.of(ReplicaId(1)), changes.of(ReplicaId(2)));
+        let one = changes.of(ReplicaId(1));
+        let two = changes.of(ReplicaId(2));
         assert!(taken(&changes).iter().all(Vec::is_empty));
         (0..1_000).for_each(|_| one.note(Change::Records));
         two.note(Change::Role);
@@ -139,8 +140,10 @@ mod tests {
 
     #[test]
     fn no_change_is_missed_while_others_are_taken() {
-        let (changes, count) = (Changes::default(), Arc::new(std::sync::atomic::AtomicU64::new(0)));
-        let (notes, counted) = (changes.of(ReplicaId(1)), count.clone());
+        let changes = Changes::default();
+        let count = Arc::new(std::sync::atomic::AtomicU64::new(0));
+        let notes = changes.of(ReplicaId(1));
+        let counted = count.clone();
         let writer = std::thread::spawn(move || {
             for _ in 0..20_000 {
                 counted.fetch_add(1, std::sync::atomic::Ordering::Relaxed);

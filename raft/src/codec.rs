@@ -44,7 +44,9 @@ pub(crate) fn put_vote(buffer: &mut BytesMut, vote: &Vote) {
 
 pub(crate) fn get_vote(bytes: &mut Bytes) -> Result<Vote, DecodeError> {
     need(bytes, 17)?;
-    let (term, voted_for, committed) = (bytes.get_u64_le(), bytes.get_u64_le(), bytes.get_u8() != 0);
+    let term = bytes.get_u64_le();
+    let voted_for = bytes.get_u64_le();
+    let committed = bytes.get_u8() != 0;
     if term > TERM_MAX {
         return Err(DecodeError::Malformed("vote"));
     }
@@ -59,7 +61,9 @@ pub(crate) fn put_log_id(buffer: &mut BytesMut, id: Option<&LogId>) {
 
 pub(crate) fn get_log_id(bytes: &mut Bytes) -> Result<Option<LogId>, DecodeError> {
     need(bytes, 17)?;
-    let (some, term, index) = (bytes.get_u8() != 0, bytes.get_u64_le(), bytes.get_u64_le());
+    let some = bytes.get_u8() != 0;
+    let term = bytes.get_u64_le();
+    let index = bytes.get_u64_le();
     if term > TERM_MAX || index > INDEX_MAX {
         return Err(DecodeError::Malformed("log id"));
     }
@@ -113,7 +117,8 @@ pub(crate) fn frame_of(entry: &Entry) -> Frame {
             (proposal.kind, proposal.leader_time_ms, proposal.expected_end_offset, proposal.payload.clone())
         }
     };
-    let (term, index) = (entry.log_id.leader_id.term, entry.log_id.index);
+    let term = entry.log_id.leader_id.term;
+    let index = entry.log_id.index;
     Frame { kind, term, index, leader_time_ms, expected_end_offset, payload, stamp: None, next_offset: 0 }
 }
 
@@ -193,7 +198,8 @@ pub(crate) fn decode_append(
         if frame.index != index || frame.term < term || frame.term > vote.leader_id.term {
             return Err(DecodeError::Malformed("order of entries"));
         }
-        (term, index) = (frame.term, index + 1);
+        term = frame.term;
+        index += 1;
         entries.push(entry_of(frame)?);
     }
     end(&bytes, "AppendEntries")?;

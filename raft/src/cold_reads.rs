@@ -125,7 +125,9 @@ mod tests {
         let (release, released) = mpsc::channel::<()>();
         let released = Arc::new(Mutex::new(released));
         let read = || {
-            let (reads, running, released) = (reads.clone(), running.clone(), released.clone());
+            let reads = reads.clone();
+            let running = running.clone();
+            let released = released.clone();
             tokio::spawn(async move {
                 let work = move || {
                     running.fetch_add(1, SeqCst);

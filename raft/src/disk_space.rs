@@ -37,7 +37,8 @@ impl DiskSpace {
     /// Creates a tracker that rejects nothing before the free space is first read, or with a reserve of 0.
     #[must_use]
     pub fn new(reserve: u64) -> Self {
-        let (available, taken) = (AtomicU64::new(u64::MAX), AtomicU64::new(0));
+        let available = AtomicU64::new(u64::MAX);
+        let taken = AtomicU64::new(0);
         Self(Arc::new(Inner { reserve, available, taken, postponed: Mutex::default(), stopped: AtomicU64::new(0) }))
     }
 

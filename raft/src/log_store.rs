@@ -279,7 +279,8 @@ impl LogStore {
             None => GroupState::Elsewhere,
         };
         let checkpoint = Checkpoint { membership, state };
-        let (shared, truncations) = (self.0.clone(), *self.0.truncations.lock());
+        let shared = self.0.clone();
+        let truncations = *self.0.truncations.lock();
         tokio::task::spawn_blocking(move || shared.keep(base_index, &checkpoint, truncations));
     }
 }

@@ -237,7 +237,8 @@ fn open(
     if !created {
         records.put(&ReplicaRecord { phase: ReplicaPhase::Created, ..record.clone() })?;
     }
-    let (entries, holes) = (log.next_index(), log.holes().len());
+    let entries = log.next_index();
+    let holes = log.holes().len();
     tracing::info!(
         %replica, group = %record.group, entries, scanned_from, torn_bytes, rewritten_bytes, holes, "log opened"
     );

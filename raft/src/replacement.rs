@@ -144,7 +144,8 @@ impl GroupMembers {
     fn of(membership: &StoredMembership, committed: Option<LogId>) -> Self {
         let configs = membership.membership().get_joint_config();
         let target = configs.last().cloned().unwrap_or_default();
-        let (mut voters, mut learners) = (Members::new(), Members::new());
+        let mut voters = Members::new();
+        let mut learners = Members::new();
         for (replica, node) in membership.membership().nodes() {
             let members = if target.contains(replica) { &mut voters } else { &mut learners };
             members.insert(*replica, *node);

@@ -127,7 +127,8 @@ impl RaftReplica {
         let failed = |reason: String| ReplicaOpenError::Raft { replica, reason };
         let config = environment.raft_config(record.group, store.damage().is_none()).map_err(failed)?;
         let transport = environment.transport.clone();
-        let (log, members) = (store.clone(), store.clone());
+        let log = store.clone();
+        let members = store.clone();
         let network = NetworkFactory {
             transport: transport.clone(),
             kind: record.group.kind(),

@@ -199,7 +199,8 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         match self {
             Self::Made(snapshot) => snapshot.clone().ok_or_else(|| io::Error::other("no snapshot was offered")),
             Self::OfMetadata(snapshot, machine) => {
-                let (snapshot, machine) = (snapshot.clone(), machine.clone());
+                let snapshot = snapshot.clone();
+                let machine = machine.clone();
                 let build = move || machine.flush().map(|()| snapshot.clone().encode());
                 retry_on_shortage(build).await.map_err(io::Error::other)
             }

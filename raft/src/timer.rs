@@ -39,7 +39,8 @@ mod tests {
 
     #[tokio::test]
     async fn loops_that_began_at_different_times_tick_at_the_same_moments() {
-        let (short, long) = (Duration::from_millis(10), Duration::from_millis(40));
+        let short = Duration::from_millis(10);
+        let long = Duration::from_millis(40);
         let mut often = every(short);
         tokio::time::sleep(short / 2).await;
         let mut rarely = every(long);

@@ -116,7 +116,8 @@ fn open_metadata(
     let store = LogStore::new(opened, None, environment.catch_up.clone());
     let in_log = store.last_membership();
     let membership = if in_log.log_id() > loaded.membership.log_id() { in_log } else { loaded.membership };
-    let (mut voters, mut learners) = (Members::new(), Members::new());
+    let mut voters = Members::new();
+    let mut learners = Members::new();
     let votes: BTreeSet<ReplicaId> = membership.membership().voter_ids().collect();
     for (replica, node) in membership.membership().nodes() {
         let members = if votes.contains(replica) { &mut voters } else { &mut learners };

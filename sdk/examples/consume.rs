@@ -22,7 +22,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     while !is_done(&consumer) {
         for record in consumer.poll(Duration::from_secs(1)).await? {
             let text = |bytes: Option<&[u8]>| String::from_utf8_lossy(bytes.unwrap_or_default()).into_owned();
-            let (key, value) = (text(record.record.key.as_deref()), text(record.record.value.as_deref()));
+            let key = text(record.record.key.as_deref());
+            let value = text(record.record.value.as_deref());
             println!("{}@{} {key}: {value}", record.partition, record.offset);
         }
     }

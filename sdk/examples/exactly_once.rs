@@ -29,7 +29,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     let begun = Instant::now();
     let mut reported = begun;
-    let (mut sent, mut duplicates, mut leader) = (0u64, 0u64, None);
+    let mut sent = 0u64;
+    let mut duplicates = 0u64;
+    let mut leader = None;
     let mut slowest = Duration::ZERO;
     while begun.elapsed() < RUN {
         let sent_at = Instant::now();

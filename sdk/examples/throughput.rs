@@ -30,7 +30,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (appended, took) = append(&client, &small, 100, |appended, _| appended < SMALL_RECORDS).await?;
     println!("100 B: {}", rate(appended, took, "appended"));
 
-    let (began, processor) = (Instant::now(), processor_seconds());
+    let began = Instant::now();
+    let processor = processor_seconds();
     let mut records = client.consumer(&small.name).from(Position::First).until(Position::Last).build().await?;
     let mut read = 0_u64;
     while let Some(record) = records.next().await {
@@ -52,7 +53,8 @@ async fn append(
 ) -> Result<(u64, f64), Box<dyn std::error::Error>> {
     let producer = client.producer(&topic.name).build().await?;
     let value = Bytes::from(vec![b'x'; size]);
-    let (began, mut appended) = (Instant::now(), 0);
+    let began = Instant::now();
+    let mut appended = 0;
     while more(appended, began) {
         // Waits while the buffer is full, which bounds the records in flight.
         drop(producer.send(Record::new(value.clone(), common::now_ms()).into()).await?);

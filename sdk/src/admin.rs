@@ -51,7 +51,8 @@ impl Client {
     /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time; [`Error::Refused`] with
     /// [`ErrorCode::TooLarge`] if a node that runs an older build cannot fit all topics into one response.
     pub async fn topics(&self) -> Result<Vec<TopicInfo>, Error> {
-        let (mut topics, mut after) = (Vec::new(), None);
+        let mut topics = Vec::new();
+        let mut after = None;
         let deadline = Instant::now() + self.timeout();
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
@@ -317,7 +318,8 @@ impl Client {
     }
 
     pub(crate) async fn one_topic(&self, call: Call, selector: TopicSelector) -> Result<TopicInfo, Error> {
-        let (action, place) = (call.action.clone(), call.place.clone().unwrap_or_default());
+        let action = call.action.clone();
+        let place = call.place.clone().unwrap_or_default();
         let response = self.ask_topics(call, selector).await?;
         response.topics.into_iter().next().ok_or_else(|| Error::Refused {
             action,

@@ -129,7 +129,8 @@ impl Client {
     /// [`Error::Refused`] if the topic does not exist, or the user may not manage it; [`Error::Unreachable`] or
     /// [`Error::TimedOut`] if no node responds in time.
     pub async fn back_up_before_deletion(&self, name: &TopicName) -> Result<bool, Error> {
-        let (topic, call) = (self.topic(name).await?.id, self.call(format!("back up topic {name}")));
+        let topic = self.topic(name).await?.id;
+        let call = self.call(format!("back up topic {name}"));
         let ask = |api: NodeApi, context| async move {
             if api.version < RESTORE_PLANS_SINCE {
                 Ok(Err(not_upgraded()))
@@ -146,7 +147,8 @@ impl Client {
     /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time.
     pub async fn timeline(&self, topic: &TopicInfo) -> Result<Timeline, Error> {
         let call = self.call(format!("read the timeline of topic {}", topic.name)).about(Place::of_topic(&topic.name));
-        let (router, metadata_index) = (self.router(), self.router().topology().metadata_index());
+        let router = self.router();
+        let metadata_index = self.router().topology().metadata_index();
         let request = TopicOptionsRequest { topic: topic.id, min_metadata_index: metadata_index.max(topic.created_at) };
         // No topic has a timeline while an older node is in the cluster.
         let ask = |api: NodeApi, context| async move {

@@ -146,7 +146,8 @@ impl CompactionJob {
     /// [`Error::TimedOut`] with the reason for the delay, such as a node that is down; the passes continue.
     /// [`Error::Refused`] if the topic was deleted, or has a batch that compaction cannot rewrite.
     pub async fn wait(&self, timeout: Duration) -> Result<(), Error> {
-        let (mut backoff, deadline) = (Backoff::default(), Instant::now() + bounded(timeout));
+        let mut backoff = Backoff::default();
+        let deadline = Instant::now() + bounded(timeout);
         let mut reason = "the leaders have not responded yet".to_owned();
         let poll = async {
             loop {
@@ -161,7 +162,8 @@ impl CompactionJob {
         };
         let polled = timeout_at(deadline.into(), poll).await;
         polled.unwrap_or_else(|_| {
-            let (action, place) = (format!("finish compacting topic {}", self.name), Place::of_topic(&self.name));
+            let action = format!("finish compacting topic {}", self.name);
+            let place = Place::of_topic(&self.name);
             Err(Error::TimedOut { action, place, waited: timeout, reason, code: None, outcome_unknown: false })
         })
     }

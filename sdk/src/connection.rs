@@ -277,14 +277,16 @@ impl Connection {
         let grace = self.grace();
         context.deadline = last + grace;
         let mut asked = pin!(request(self.api.clone(), context));
-        let (mut since, mut until) = (started, deadline);
+        let mut since = started;
+        let mut until = deadline;
         let answer = loop {
             // tarpc counts the deadline from the moment it writes the request; waiting to be written must count too.
             let answer = timeout_at((until + grace + ANSWER_GRACE).into(), &mut asked).await;
             if answer.is_ok() || until >= last || self.is_silent_since(since) {
                 break answer;
             }
-            (since, until) = (Instant::now(), last.min(until + wait_max));
+            since = Instant::now();
+            until = last.min(until + wait_max);
         };
         match answer {
             Ok(Ok(answer)) => {

@@ -70,7 +70,9 @@ struct Query {
 
 impl Query {
     fn parse(text: &str) -> Result<Self, String> {
-        let (mut tls, mut certificate, mut key) = (None, None, None);
+        let mut tls = None;
+        let mut certificate = None;
+        let mut key = None;
         for part in text.split('&') {
             let (place, value) = match part.split_once('=') {
                 Some(("ca", accepted)) => {

@@ -227,7 +227,8 @@ impl KeyStream {
             if only_last {
                 history.records.drain(..history.records.len().saturating_sub(1));
             }
-            (history.next_offset, history.is_indexed) = (next_offset, page.is_indexed);
+            history.next_offset = next_offset;
+            history.is_indexed = page.is_indexed;
             if page.is_complete && next_offset == page.raw.next_offset {
                 let last_offset =
                     page.last_offset.or(history.records.last().map(|last| last.offset).filter(|_| !page.is_indexed));
@@ -269,7 +270,9 @@ impl KeyStream {
         }
         let (batches, next_offset) =
             chunk(place, from, response.batches.into_bytes(), response.next_offset)?.verified()?;
-        let (is_complete, is_indexed, last_offset) = (response.is_complete, response.is_indexed, response.last_offset);
+        let is_complete = response.is_complete;
+        let is_indexed = response.is_indexed;
+        let last_offset = response.last_offset;
         Ok(KeyBatches {
             raw: RawBatches { partition: index, batches, next_offset },
             is_complete,
@@ -327,7 +330,8 @@ impl KeyFollower {
         };
         let page = self.stream.read_raw(topic, self.next_offset, PAGE_BYTES, wait).await?;
         let (records, next_offset) = self.stream.decode(topic, self.next_offset, &page)?;
-        (self.fetched, self.next_offset) = (records.into(), next_offset);
+        self.fetched = records.into();
+        self.next_offset = next_offset;
         Ok(page.is_complete)
     }
 }

@@ -108,7 +108,8 @@ impl Client {
         only: Option<&[Grant]>,
     ) -> Result<Secret, Error> {
         let (secret, verifiers) = verifiers(None).await?;
-        let (login, only) = (token.clone(), only.map(<[Grant]>::to_vec));
+        let login = token.clone();
+        let only = only.map(<[Grant]>::to_vec);
         let request = SecurityRequest::SetCredential { login, verifiers, lifetime, only, replace: false };
         self.change_security(format!("create token {token}"), request).await?;
         Ok(secret)

@@ -88,7 +88,8 @@ async fn shake_hands(stream: &mut TcpStream, version: u16) {
 
 /// One node that leads the only partition of topic `orders`.
 pub(crate) fn topics(address: &Address) -> TopicsResponse {
-    let (node, id) = (NodeId(1), ReplicaId(1));
+    let node = NodeId(1);
+    let id = ReplicaId(1);
     let node_info = NodeInfo {
         id: node,
         client_address: address.clone(),
@@ -102,9 +103,11 @@ pub(crate) fn topics(address: &Address) -> TopicsResponse {
         leader_count: 1,
         failed_replica_count: 0,
     };
-    let (role, detail) = (ReplicaRole::Leader, None);
+    let role = ReplicaRole::Leader;
+    let detail = None;
     let replica = ReplicaInfo { id, node, role, log_start_offset: 0, log_end_offset: 1, log_bytes: 1, detail };
-    let (leader, replicas) = (Some(node), vec![replica]);
+    let leader = Some(node);
+    let replicas = vec![replica];
     let partition = PartitionInfo { index: 0, leader, leader_epoch: 1, high_watermark: 1, replicas };
     let topic = TopicInfo {
         id: TopicId(1),

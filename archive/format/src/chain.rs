@@ -136,14 +136,18 @@ impl Chain {
         let mut next = self.clone();
         match *change {
             Change::Append { after, chunk, end, repairs } if after == self.serial => {
-                (next.serial, next.last, next.end, next.repairs) = (chunk.name.serial, Some(chunk), end, repairs);
+                next.serial = chunk.name.serial;
+                next.last = Some(chunk);
+                next.end = end;
+                next.repairs = repairs;
             }
             Change::Restart { after, serial, start } if after == self.serial => {
                 next = match self.released.filter(|(_, end)| end.offset > log_start_offset) {
                     Some((chunk, end)) => Self { last: Some(chunk), end, ..next },
                     None => Self { first_index: start.index, end: start, ..Self::default() },
                 };
-                (next.serial, next.branch) = (serial, serial);
+                next.serial = serial;
+                next.branch = serial;
             }
             Change::Release { branch, chunk, end }
                 if branch == self.branch && end.index > self.released_end().index =>

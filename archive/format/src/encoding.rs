@@ -143,7 +143,8 @@ pub fn unseal<T: DeserializeOwned>(bytes: &[u8], expected: Option<Hash>) -> Resu
 
 /// Appends entries to an object.
 pub fn put_entries(entries: &[Frame], object: &mut Vec<u8>) {
-    let (mut heads, mut parts) = (BytesMut::new(), Vec::new());
+    let mut heads = BytesMut::new();
+    let mut parts = Vec::new();
     object.reserve(entries.iter().map(|entry| 1 + entry.wire_size()).sum());
     for entry in entries {
         object.push(entry.stamp.is_some().into());

@@ -107,7 +107,9 @@ impl Client {
     }
 
     async fn send(&self, mut request: HttpRequest) -> io::Result<HttpResponse> {
-        let (uri, limit, has_body) = (request.uri().clone(), self.timeouts.of(&request), !request.body().is_empty());
+        let uri = request.uri().clone();
+        let limit = self.timeouts.of(&request);
+        let has_body = !request.body().is_empty();
         let is_plain = uri.scheme_str() == Some("http");
         let port = uri.port_u16().unwrap_or(if is_plain { 80 } else { 443 });
         let address: Address =

@@ -22,7 +22,8 @@ pub(crate) fn parse(text: &str) -> Result<AwsCredential, String> {
     if text.contains('\0') {
         return Err("it is not UTF-8 text; save it as UTF-8".to_owned());
     }
-    let (mut lines, mut profiles) = (Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut profiles = Vec::new();
     for (number, text) in (1..).zip(text.lines()) {
         let text = text.trim_start_matches('\u{feff}').trim();
         profiles.extend(header(text));

@@ -91,7 +91,8 @@ impl Store for Bucket {
 
     fn get(&self, name: String, range: Option<Range<u64>>) -> BoxFuture<'_, io::Result<Option<Bytes>>> {
         Box::pin(async move {
-            let (client, path) = (&self.clients()?.standard, self.path(&name)?);
+            let client = &self.clients()?.standard;
+            let path = self.path(&name)?;
             let read = match range {
                 Some(range) => client.get_range(&path, range).await,
                 None => async { client.get(&path).await?.bytes().await }.await,
@@ -107,7 +108,9 @@ impl Store for Bucket {
 
     fn list(&self, directory: String, after: String) -> BoxFuture<'_, io::Result<Vec<String>>> {
         Box::pin(async move {
-            let (mut names, mut seen, mut token) = (Vec::new(), BTreeSet::new(), None);
+            let mut names = Vec::new();
+            let mut seen = BTreeSet::new();
+            let mut token = None;
             while seen.insert(token.clone()) {
                 let (page, next) = self.list_page(directory.clone(), after.clone(), token).await?;
                 names.extend(page);
@@ -127,7 +130,8 @@ impl Store for Bucket {
         token: Option<String>,
     ) -> BoxFuture<'_, io::Result<(Vec<String>, Option<String>)>> {
         Box::pin(async move {
-            let (client, directory) = (&self.clients()?.standard, self.path(&directory)?);
+            let client = &self.clients()?.standard;
+            let directory = self.path(&directory)?;
             let prefix = Some(format!("{directory}/")).filter(|prefix| prefix != "/");
             let offset = (!after.is_empty()).then(|| format!("{}{after}", prefix.as_deref().unwrap_or_default()));
             let options =

@@ -29,7 +29,8 @@ impl<T: HttpConnector> HttpConnector for Checked<T> {
 impl HttpService for Checked<HttpClient> {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         // Only the requests for the credentials of a role are unsigned.
-        let (is_listing, is_signed) = (is_listing(&request), request.headers().contains_key("x-amz-date"));
+        let is_listing = is_listing(&request);
+        let is_signed = request.headers().contains_key("x-amz-date");
         let response = self.0.execute(request).await?;
         if response.status().is_success() && !is_listing {
             return Ok(response);
@@ -59,7 +60,8 @@ fn element<'a>(text: &'a str, name: &str) -> Option<&'a str> {
 
 /// Reports only the code and the message, because the rest of the body may repeat the session token.
 fn failure(head: &Parts, body: &str) -> io::Error {
-    let (status, code) = (head.status.as_u16(), element(body, "Code").unwrap_or_default());
+    let status = head.status.as_u16();
+    let code = element(body, "Code").unwrap_or_default();
     let what = match element(body, "Message").unwrap_or_default() {
         _ if code.is_empty() => format!("the server has responded with {}", head.status),
         "" => code.to_owned(),

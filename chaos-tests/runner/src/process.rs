@@ -111,7 +111,8 @@ impl Job<'_> {
         let mut outcome = self.run_once().unwrap_or_else(failed);
         if outcome.failure.is_none() && self.schedule.is_some_and(|schedule| schedule.check_replay) {
             let again = self.run_once().unwrap_or_else(failed);
-            let (first, second) = (trace(&outcome.output), trace(&again.output));
+            let first = trace(&outcome.output);
+            let second = trace(&again.output);
             let differs = || format!("a second run had the trace {}", second.unwrap_or("none"));
             outcome.failure = (first != second).then(differs).or(again.failure);
         }
@@ -144,18 +145,21 @@ impl Job<'_> {
         }
 
         let timeout = if self.mode == Mode::Compute { COMPUTE_TIMEOUT } else { TIMEOUT };
-        let (mut child, started) = (command.spawn()?, Instant::now());
+        let mut child = command.spawn()?;
+        let started = Instant::now();
         // The process is not reaped yet, so that its CPU time can be read.
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         while waitid(WaitId::Pid(Pid::from_child(&child)), options)?.is_none() && started.elapsed() < timeout {
             thread::sleep((started.elapsed() / 8).clamp(Duration::from_millis(1), POLL_INTERVAL_MAX));
         }
-        let (elapsed, cpu_time) = (started.elapsed(), cpu_time(child.id()).unwrap_or_default());
+        let elapsed = started.elapsed();
+        let cpu_time = cpu_time(child.id()).unwrap_or_default();
         if elapsed >= timeout {
             kill_descendants(child.id());
         }
         child.kill()?;
-        let (status, output) = (child.wait()?, tail(&mut log)?);
+        let status = child.wait()?;
+        let output = tail(&mut log)?;
         let failure = match status.success() {
             false if elapsed >= timeout => Some(format!("killed after {timeout:?}")),
             false => Some(status.to_string()),

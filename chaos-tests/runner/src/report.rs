@@ -39,14 +39,19 @@ impl Report {
             progress.in_virtual_time += usize::from(job.schedule.is_some());
         }
         println!("running {} tests of {} suites", jobs.len(), suites.len());
-        let (failed, times, is_single) = (Vec::new(), String::new(), jobs.len() == 1);
+        let failed = Vec::new();
+        let times = String::new();
+        let is_single = jobs.len() == 1;
         Self { suites, ignored_count, incomplete_count: 0, failed, times, is_single, started: Instant::now() }
     }
 
     pub(crate) fn add(&mut self, job: &Job<'_>, Outcome { failure, output, elapsed, cpu_time }: &Outcome) {
-        let (suite, name) = (&job.suite.name, &job.name);
+        let suite = &job.suite.name;
+        let name = &job.name;
         let time = if job.schedule.is_some() { "virtual" } else { "real" };
-        let (elapsed, cpu_time, package) = (elapsed.as_secs_f64(), cpu_time.as_secs_f64(), &job.suite.package);
+        let elapsed = elapsed.as_secs_f64();
+        let cpu_time = cpu_time.as_secs_f64();
+        let package = &job.suite.package;
         self.times += &format!("{elapsed:.2}\t{cpu_time:.2}\t{time}\t{package}\t{suite}\t{name}\n");
         let progress = self.suites.entry(suite.clone()).or_default();
         if let Some(why) = failure {
@@ -64,7 +69,8 @@ impl Report {
         }
         let Progress { total, passed, failed, in_virtual_time } = *progress;
         if passed + failed == total {
-            let (seconds, result) = (self.started.elapsed().as_secs(), if failed == 0 { "ok" } else { "FAILED" });
+            let seconds = self.started.elapsed().as_secs();
+            let result = if failed == 0 { "ok" } else { "FAILED" };
             let virtual_time =
                 if in_virtual_time > 0 { format!(", {in_virtual_time} in virtual time") } else { String::new() };
             println!("[{seconds:4} s] {result:6} {suite}: {passed} of {total} passed{virtual_time}");

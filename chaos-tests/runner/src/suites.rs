@@ -35,7 +35,8 @@ impl Suite {
             let lines = String::from_utf8(output.stdout)?;
             Ok(lines.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())
         };
-        let (mut tests, ignored) = (list(&[])?, list(&["--ignored"])?);
+        let mut tests = list(&[])?;
+        let ignored = list(&["--ignored"])?;
         tests.retain(|name| !ignored.contains(name));
         Ok((tests, ignored))
     }

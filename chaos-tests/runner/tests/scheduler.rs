@@ -54,7 +54,8 @@ async fn print_all_sources() {
     }
     eprintln!("select: {branches:?}");
 
-    let (of_std, of_parking_lot) = (Mutex::new(Vec::new()), parking_lot::Mutex::new(Vec::new()));
+    let of_std = Mutex::new(Vec::new());
+    let of_parking_lot = parking_lot::Mutex::new(Vec::new());
     let contend = |number| {
         for _ in 0..5 {
             let mut held = of_std.lock().unwrap();

@@ -212,7 +212,8 @@ impl ChaosCluster {
         node.settings.clone_from(&self.shape.settings);
         match (endpoint.way, &mut self.router) {
             (Way::Namespace(at), Some(router)) => {
-                (node.host, node.namespace) = (at.address(), Some(at.namespace()));
+                node.host = at.address();
+                node.namespace = Some(at.namespace());
                 router.put(number, at);
                 router.follow(&self.links)?;
             }
@@ -360,10 +361,13 @@ impl ChaosCluster {
 
     /// Gives a node that has rejoined under the next ID that number. A node that never runs takes its old one.
     pub(super) fn renumber(&mut self, old: u64) -> u64 {
-        let (at, new) = (old as usize - 1, self.nodes.len() as u64 + 1);
-        let (endpoint, directory) = (self.endpoints[at], self.directory.join(format!("node-{new}")));
+        let at = old as usize - 1;
+        let new = self.nodes.len() as u64 + 1;
+        let endpoint = self.endpoints[at];
+        let directory = self.directory.join(format!("node-{new}"));
         let mut gone = Node::new(self.shape.kind, &directory, (endpoint.client, endpoint.peer), WayIn::Standby);
-        (gone.host, gone.advertise) = (self.nodes[at].host, self.nodes[at].advertise.clone());
+        gone.host = self.nodes[at].host;
+        gone.advertise = self.nodes[at].advertise.clone();
         let rejoined = std::mem::replace(&mut self.nodes[at], gone);
         self.nodes.push(rejoined);
         self.endpoints.push(endpoint);

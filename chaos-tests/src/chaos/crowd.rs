@@ -92,7 +92,8 @@ pub async fn crowd(clients: u32, directory: &Path) -> Result<Crowd, String> {
 }
 
 async fn reconnect(cluster: &mut ChaosCluster, clients: u32) -> Result<Waits, String> {
-    let (topic, servers) = (name("crowd")?, cluster.servers());
+    let topic = name("crowd")?;
+    let servers = cluster.servers();
     let client = connect(&servers, TIMEOUT).await?;
     cluster.create_topic(&client, &topic, 1).await?;
     let ready = |_| async {

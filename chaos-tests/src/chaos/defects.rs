@@ -19,7 +19,8 @@ pub(super) struct Defects(Mutex<Vec<String>>);
 
 impl Defects {
     pub(super) fn add(&self, defect: impl Into<String>) {
-        let (mut defects, defect) = (self.lock(), defect.into());
+        let mut defects = self.lock();
+        let defect = defect.into();
         if defects.len() < DEFECTS_MAX {
             tracing::error!(defect);
             defects.push(defect);

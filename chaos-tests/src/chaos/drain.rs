@@ -40,8 +40,10 @@ pub(super) async fn drain(servers: &str, recorder: &Recorder, defects: &Defects)
         let nodes: BTreeSet<NodeId> =
             info.partitions.iter().flat_map(|partition| &partition.replicas).map(|replica| replica.node).collect();
         for from in std::iter::once(None).chain(nodes.into_iter().map(Some)) {
-            let (invoked_ns, partitions) = (recorder.now_ns(), has(&info, from));
-            let (mut reads, mut digests) = (Reads::<Vec<Read>>::new(), Reads::<Digest>::new());
+            let invoked_ns = recorder.now_ns();
+            let partitions = has(&info, from);
+            let mut reads = Reads::<Vec<Read>>::new();
+            let mut digests = Reads::<Digest>::new();
             let each = |index: PartitionIndex, read: Read| match from {
                 None => reads.entry(index).or_default().push(read),
                 Some(_) => {
@@ -90,7 +92,8 @@ async fn drain_topic(
     defects: &Defects,
     mut each: impl FnMut(PartitionIndex, Read),
 ) -> Result<(), String> {
-    let (name, whom) = (&info.name, from.map_or_else(|| "the leaders".to_owned(), |node| format!("node {node}")));
+    let name = &info.name;
+    let whom = from.map_or_else(|| "the leaders".to_owned(), |node| format!("node {node}"));
     let builder = client.consumer(name).from(Position::First).partitions(has(info, from));
     let builder = match from {
         Some(node) => builder.only_from_node(node),

@@ -105,7 +105,8 @@ pub async fn failover(partitions: u32, rounds: u32) -> Result<Failover, String> 
 async fn idle_share(cluster: &Cluster) -> Option<f64> {
     tokio::time::sleep(SETTLED).await;
     let used = || cluster.nodes.iter().map(|node| node.cpu_time()).sum::<Option<Duration>>();
-    let (before, began) = (used()?, Instant::now());
+    let before = used()?;
+    let began = Instant::now();
     tokio::time::sleep(MEASURED).await;
     Some((used()? - before).as_secs_f64() / began.elapsed().as_secs_f64())
 }

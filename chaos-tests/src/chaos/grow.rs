@@ -241,7 +241,8 @@ impl fmt::Display for Grown {
         let Settings { partitions, preload_bytes, rate, .. } = self.settings;
         let Moved { replicas, bytes, bytes_in_the_end, senders } = self.moved;
         let counts: Vec<String> = self.replicas.iter().map(|(node, count)| format!("{node}: {count}")).collect();
-        let (done, limit) = (self.mib_per_second(), self.limit_mib_per_second());
+        let done = self.mib_per_second();
+        let limit = self.limit_mib_per_second();
         writeln!(
             formatter,
             "adding a fourth node; {partitions} partitions with three replicas, {:.0} MiB preloaded, {rate} records/s \

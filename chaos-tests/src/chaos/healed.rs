@@ -63,7 +63,8 @@ pub(super) async fn recovered(
 /// Waits until every partition has acknowledged some new writes, of this producer or of all. At least one of them must
 /// begin after this call, because an earlier one may have been committed long ago.
 pub(super) async fn writable(recorder: &Recorder, of: Option<u32>, within: Duration) -> Result<Duration, String> {
-    let (before, began_ns) = (recorder.acknowledged(of), recorder.now_ns());
+    let before = recorder.acknowledged(of);
+    let began_ns = recorder.now_ns();
     let needed = if is_simulated() { 1 } else { WARM_WRITES };
     let acknowledged = async || {
         let now = recorder.acknowledged(of);

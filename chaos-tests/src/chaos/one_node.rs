@@ -93,16 +93,19 @@ pub async fn one_node(wrong: Wrong, leads: bool, each: Duration, directory: &Pat
         if leading.iter().all(|node| (*node == NODE) == leads) { Ok(()) } else { Err(format!("{leading:?}")) }
     })
     .await?;
-    let (recorder, defects) = (Arc::new(Recorder::new()), Arc::new(Defects::default()));
+    let recorder = Arc::new(Recorder::new());
+    let defects = Arc::new(Defects::default());
     let workload = Workload::start_producers(1, &servers, &recorder, &defects).await?;
     let observer = Observer::start(&servers, (0..TOPICS.len() as u32).collect(), &recorder, &defects).await?;
     tokio::time::sleep(WARM).await;
     let began = recorder.now_ns();
     tokio::time::sleep(each).await;
-    let (changed, before) = (recorder.now_ns(), observer.changes().len());
+    let changed = recorder.now_ns();
+    let before = observer.changes().len();
     let stopped_after = begin(wrong, &mut cluster.nodes[NODE as usize - 1], &client).await?;
     tokio::time::sleep(each).await;
-    let (ended, after) = (recorder.now_ns(), observer.changes().len());
+    let ended = recorder.now_ns();
+    let after = observer.changes().len();
     drop((observer, workload));
     let history = recorder.take();
     if let Some(defect) = defects.take().into_iter().next() {

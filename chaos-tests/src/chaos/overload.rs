@@ -304,7 +304,8 @@ async fn produce_for(
         let producer = client.producer(topic).buffer_bytes(BUFFER_BYTES).build().await;
         senders.spawn(produce(producer.map_err(|error| error.to_string())?, stopped.clone(), Arc::clone(counts)));
     }
-    let (before, began) = (counts.acknowledged.load(Relaxed), Instant::now());
+    let before = counts.acknowledged.load(Relaxed);
+    let began = Instant::now();
     sleep(window).await;
     let bytes = (counts.acknowledged.load(Relaxed) - before) * RECORD_BYTES as u64;
     let rate = bytes as f64 / 1e6 / began.elapsed().as_secs_f64();

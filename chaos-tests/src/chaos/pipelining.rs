@@ -125,7 +125,8 @@ async fn rate(
     tasks: &mut JoinSet<Result<(), String>>,
 ) -> Result<f64, String> {
     sleep(WARM).await;
-    let (before, began) = (acknowledged.load(Ordering::Relaxed), Instant::now());
+    let before = acknowledged.load(Ordering::Relaxed);
+    let began = Instant::now();
     // The tasks exit only if they fail.
     if let Ok(Some(ended)) = timeout(window, tasks.join_next()).await {
         return Err(format!("a producer stopped: {ended:?}"));

@@ -101,11 +101,14 @@ pub async fn repair(mib: u64, directory: &Path) -> Result<Repair, String> {
     // The log marks its settled position once a second. Opening a log reads everything after that position.
     tokio::time::sleep(MARKED_AFTER).await;
     cluster.nodes[at].kill_9();
-    let (mut segments, mut bytes, mut damaged) = (0, 0, 0);
+    let mut segments = 0;
+    let mut bytes = 0;
+    let mut damaged = 0;
     for log in &logs {
         let overwritten = overwrite(log).map_err(|error| format!("{}: {error}", log.display()))?;
         damaged += usize::from(overwritten.0 > 0);
-        (segments, bytes) = (segments + overwritten.0, bytes + overwritten.1);
+        segments += overwritten.0;
+        bytes += overwritten.1;
     }
     if segments == 0 {
         return Err(format!("{mib} MiB is too little: no segment was sealed"));

@@ -80,7 +80,8 @@ pub(in crate::chaos) fn read_log(vfs: &dyn Vfs, directory: &Path) -> Result<Repl
     });
     let inspected = inspected.map_err(|error| format!("{}: {error}", directory.display()))?;
     if !inspected.is_sound() {
-        let (damage, next_open) = (&inspected.damage, &inspected.next_open);
+        let damage = &inspected.damage;
+        let next_open = &inspected.next_open;
         return Err(format!("{} is damaged: {damage:?}, {next_open:?}", directory.display()));
     }
     Ok(entries.into_values().collect())

@@ -104,7 +104,9 @@ pub async fn retries(asked: u64, within: Duration, directory: &Path) -> Result<R
 async fn break_off(cluster: &mut ChaosCluster, deadline: Instant, is_enough: impl Fn() -> bool) -> Result<u64, String> {
     let answers: Vec<(Link, Rule)> =
         (1..=u64::from(NODES)).map(|node| (Link { from: node, to: CLIENTS }, Rule::Drop)).collect();
-    let (mut kills, mut killed_at, mut down): (u64, Instant, Option<usize>) = (0, Instant::now(), None);
+    let mut kills: u64 = 0;
+    let mut killed_at: Instant = Instant::now();
+    let mut down: Option<usize> = None;
     while !is_enough() && Instant::now() < deadline {
         cluster.break_links(1, answers.clone())?;
         tokio::time::sleep(MUTE_FOR).await;
@@ -118,7 +120,9 @@ async fn break_off(cluster: &mut ChaosCluster, deadline: Instant, is_enough: imp
             None if killed_at.elapsed() >= KILL_EVERY => {
                 let at = (kills % u64::from(NODES)) as usize;
                 cluster.nodes[at].kill_9();
-                (kills, killed_at, down) = (kills + 1, Instant::now(), Some(at));
+                kills += 1;
+                killed_at = Instant::now();
+                down = Some(at);
             }
             _ => {}
         }

@@ -51,7 +51,8 @@ pub async fn run(options: &RunOptions) -> io::Result<Verdict> {
         Some(_) => Results::at(&options.results),
         None => Results::create(&options.results, options.seed)?,
     };
-    let (recorder, defects) = (Arc::new(Recorder::new()), Arc::new(Defects::default()));
+    let recorder = Arc::new(Recorder::new());
+    let defects = Arc::new(Defects::default());
     let mut facts = Facts {
         seed: options.seed,
         seconds: options.faults_for.as_secs(),
@@ -103,7 +104,8 @@ pub async fn run(options: &RunOptions) -> io::Result<Verdict> {
     facts.latencies = latencies(&history, &facts.journal);
     facts.unacknowledged = unacknowledged(&history);
     facts.defects = defects.take();
-    let (journal, leaders) = (facts.journal.clone(), std::mem::take(&mut facts.leaders));
+    let journal = facts.journal.clone();
+    let leaders = std::mem::take(&mut facts.leaders);
     let mut report = check(&history);
     match options.simulated {
         // One of many short runs need not be conclusive. An unfinished final read is reported by the drain.

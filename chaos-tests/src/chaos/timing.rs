@@ -30,7 +30,8 @@ pub(super) fn latencies(history: &[Operation], journal: &[Entry]) -> Latencies {
     let faults: Vec<(u64, u64)> = in_force(journal).map(|(entry, healed_ns)| (entry.at_ns, healed_ns)).collect();
     let unquiet = merged(faults.iter().map(|(from, to)| (*from, to.saturating_add(UNQUIET_NS))).collect());
     let faults = merged(faults);
-    let (mut calm, mut under_faults) = (Vec::new(), Vec::new());
+    let mut calm = Vec::new();
+    let mut under_faults = Vec::new();
     for (sent, took) in acknowledged(history) {
         if covers(&faults, sent) {
             under_faults.push(took);

@@ -234,8 +234,10 @@ impl Display for Verdict {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let faults = self.faults.iter().map(|(kind, count)| format!("{kind} {count}")).collect::<Vec<_>>().join(", ");
         let Counts { acknowledged, unknown, failed, polls, records_polled, end_offsets, .. } = self.counts;
-        let (gap, of_partition) = (self.longest_gap.as_secs_f64(), self.longest_gap_of_a_partition.as_secs_f64());
-        let (writable, converged) = (self.writable_after.as_secs_f64(), self.converged_after.as_secs_f64());
+        let gap = self.longest_gap.as_secs_f64();
+        let of_partition = self.longest_gap_of_a_partition.as_secs_f64();
+        let writable = self.writable_after.as_secs_f64();
+        let converged = self.converged_after.as_secs_f64();
         writeln!(formatter, "seed {}: {}", self.seed, self.outcome)?;
         writeln!(
             formatter,
@@ -298,7 +300,8 @@ impl Display for Verdict {
             "  after faults  writable in {writable:.2} s, replicas caught up in {converged:.2} s; all consumed {at_end:.2} s after the last send"
         )?;
         let Latencies { calm_p99, faults_p99 } = self.latencies;
-        let (calm, faults) = (calm_p99.as_secs_f64() * 1e3, faults_p99.as_secs_f64() * 1e3);
+        let calm = calm_p99.as_secs_f64() * 1e3;
+        let faults = faults_p99.as_secs_f64() * 1e3;
         writeln!(
             formatter,
             "  latency       p99 {calm:.0} ms without faults, {faults:.0} ms during faults; {} leader changes",

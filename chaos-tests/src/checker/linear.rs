@@ -24,7 +24,8 @@ pub(super) fn stale(known: impl Iterator<Item = Known>, reads: &[Looked]) -> Vec
     // Turns `known` into a running maximum.
     for at in 1..known.len() {
         if known[at - 1].least > known[at].least {
-            (known[at].least, known[at].how) = (known[at - 1].least, known[at - 1].how);
+            known[at].least = known[at - 1].least;
+            known[at].how = known[at - 1].how;
         }
     }
     let before = |read: &Looked| known[..known.partition_point(|known| known.at_ns < read.invoked_ns)].last().copied();

@@ -7,7 +7,8 @@ use crate::history::{Call, Outcome};
 
 pub(super) fn judge(view: &View<'_>, findings: &mut Findings) {
     for pair in view.drain.unwrap_or_default().windows(2) {
-        let ((before, _), (after, _)) = (pair[0], pair[1]);
+        let (before, _) = pair[0];
+        let (after, _) = pair[1];
         if after < before || pair[0] == pair[1] {
             findings.add(AnomalyKind::NonmonotonicPoll, (view.partition, after), || {
                 format!("the final read returned offset {after} after offset {before}")

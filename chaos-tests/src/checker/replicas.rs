@@ -86,7 +86,8 @@ fn difference(one: Log<'_>, other: Log<'_>, kept_from: u64) -> Option<String> {
     if let Some(last) = early.1[..given_up].last()
         && last.end_offset > kept_from
     {
-        let ((early, _), (late, _)) = (early, late);
+        let (early, _) = early;
+        let (late, _) = late;
         return Some(format!("node {late} has nothing before log index {begin}, where node {early} has {last:?}"));
     }
     let differs = early.1[given_up..].iter().zip(late.1).find(|(theirs, ours)| theirs != ours);

@@ -39,7 +39,9 @@ pub(super) fn check(view: &View<'_>, operations: &[&Operation], report: &mut Rep
             .extend(calls.first().map(|_| "the final read of the key streams did not finish".to_owned()));
         return !calls.is_empty();
     };
-    let (mut log, counts, findings) = (Log::default(), &mut report.counts.streams, &mut report.findings);
+    let mut log = Log::default();
+    let counts = &mut report.counts.streams;
+    let findings = &mut report.findings;
     replicas::judge_compacted(view, findings);
     for (operation, call) in &calls {
         if let StreamCall::Append { number, count, .. } = **call {
@@ -112,7 +114,8 @@ impl Log<'_> {
         offset: Option<u64>,
         findings: &mut Findings,
     ) {
-        let (records, place) = (self.of(key), (operation.partition, offset));
+        let records = self.of(key);
+        let place = (operation.partition, offset);
         let previous = offset.map(|offset| records.iter().map(|read| read.0).rfind(|earlier| *earlier < offset));
         if let Some(previous) = previous.filter(|previous| *previous != last_offset) {
             findings.add(AnomalyKind::LostUpdate, place, || format!("{:?} follows {previous:?}", operation.call));

@@ -34,7 +34,8 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
     match output {
         Format::Table => say!("{measured}"),
         Format::Json => {
-            let (third, all) = (measured.of_a_third(), measured.of_all());
+            let third = measured.of_a_third();
+            let all = measured.of_all();
             let Failover { idle_share, kills, .. } = measured;
             say!("{}", json!({ "idle_share": idle_share, "gaps": kills, "of_a_third": third, "of_all": all }));
         }

@@ -61,7 +61,8 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
         Format::Table => say!("{grown}"),
         Format::Json => {
             let rates = json!({ "mib_per_second": grown.mib_per_second(), "limit": grown.limit_mib_per_second() });
-            let (unevenness, p99_ratio) = (grown.unevenness(), grown.p99_ratio());
+            let unevenness = grown.unevenness();
+            let p99_ratio = grown.p99_ratio();
             let measured =
                 json!({ "measured": grown, "rates": rates, "unevenness": unevenness, "p99_ratio": p99_ratio });
             say!("{measured}");

@@ -211,7 +211,8 @@ impl Row {
             Some(_) => Vec::new(),
             None => scenario(run.seed, &simulator.limits).nemeses.iter().map(|kind| kind.name()).collect(),
         };
-        let (bug, seconds) = (bug.map(PlantedBug::name), simulator.limits.seconds);
+        let bug = bug.map(PlantedBug::name);
+        let seconds = simulator.limits.seconds;
         Self { bug, seed: run.seed, nemeses: nemeses.join(","), seconds, found: !by.is_empty(), by: by.join(", ") }
     }
 

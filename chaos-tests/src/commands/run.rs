@@ -124,7 +124,8 @@ impl Arguments {
 
     fn runs(&self) -> Vec<RunOptions> {
         let said = self.seconds.or(self.minutes.map(|minutes| 60 * minutes)).map(Duration::from_secs);
-        let (faults_for, runs) = (said.unwrap_or(self.profile.faults_for()), self.profile.runs());
+        let faults_for = said.unwrap_or(self.profile.faults_for());
+        let runs = self.profile.runs();
         let size = self.nodes;
         let network = if self.netns { Network::Namespaces } else { Network::Proxies };
         let nodes = if self.shipped { NodeKind::Shipped } else { NodeKind::PowerLoss };
@@ -187,7 +188,8 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
         return ExitCode::from(2);
     }
     if let Some(kind) = arguments.nemesis.iter().find(|kind| kind.nodes_min() > arguments.nodes) {
-        let (needs, nodes) = (kind.nodes_min(), arguments.nodes);
+        let needs = kind.nodes_min();
+        let nodes = arguments.nodes;
         eprintln!("quorate-chaos: {kind} needs {needs} nodes, but the run has {nodes}; add --nodes {needs}");
         return ExitCode::from(2);
     }

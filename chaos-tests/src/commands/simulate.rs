@@ -254,8 +254,11 @@ impl Totals {
 fn run_all(simulator: &Simulator, arguments: &Arguments, output: Format) -> io::Result<ExitCode> {
     let seeds = arguments.seed.map_or_else(|| arguments.seeds.clone(), Seeds::one);
     let total = seeds.count();
-    let (mut totals, mut error, mut first_failure) = (Totals::default(), None, None);
-    let (is_terminal, mut reported) = (io::stderr().is_terminal(), Instant::now());
+    let mut totals = Totals::default();
+    let mut error = None;
+    let mut first_failure = None;
+    let is_terminal = io::stderr().is_terminal();
+    let mut reported = Instant::now();
     let work = |seed| Ok((simulator.run(seed)?, arguments.check_replay.then(|| simulator.run(seed)).transpose()?));
     Simulator::for_each(seeds.iter(), arguments.jobs, work, |ran: io::Result<(Run, Option<Run>)>| {
         let Ok((mut run, mut again)) = ran.map_err(|why| error = Some(why)) else { return ControlFlow::Break(()) };
@@ -288,8 +291,8 @@ fn run_all(simulator: &Simulator, arguments: &Arguments, output: Format) -> io::
         eprint!("\r\x1b[K");
     }
     error.map_or(Ok(()), Err)?;
-    let (seconds, cpu_seconds) =
-        (totals.simulated.as_secs_f64(), children_cpu_time().unwrap_or_default().as_secs_f64());
+    let seconds = totals.simulated.as_secs_f64();
+    let cpu_seconds = children_cpu_time().unwrap_or_default().as_secs_f64();
     let smallest = first_failure.map(|failed| show_smallest(simulator, failed, output));
     let outcome = match totals.missing(&seeds).join(", ") {
         _ if totals.failed_count > 0 => Outcome::Violated,
@@ -324,7 +327,8 @@ fn trace_of(run: &Run) -> String {
 
 /// Keeps the results of a run, prints it if the output is a table, and returns its JSON.
 fn show(run: &mut Run, differing: Option<&mut Run>, output: Format) -> Value {
-    let (directory, trace) = (run.keep().to_owned(), trace_of(run));
+    let directory = run.keep().to_owned();
+    let trace = trace_of(run);
     let other = differing.map(|again| (trace_of(again), again.keep().to_owned()));
     if output == Format::Table {
         // The log of the clients and the faults precedes the verdict.
@@ -349,7 +353,8 @@ fn show(run: &mut Run, differing: Option<&mut Run>, output: Format) -> Value {
 fn show_smallest(simulator: &Simulator, failed: Run, output: Format) -> Value {
     eprintln!("searching for the smallest set of faults with which seed {} fails; Ctrl-C skips this", failed.seed);
     let mut run = simulator.minimize(&failed).unwrap_or(failed);
-    let (faults, mut shown) = (run.faults(), show(&mut run, None, output));
+    let faults = run.faults();
+    let mut shown = show(&mut run, None, output);
     if output == Format::Table {
         say!("smallest set of faults that still fails:{}", if faults.is_empty() { " none" } else { "" });
         faults.iter().for_each(|fault| say!("  {fault}"));

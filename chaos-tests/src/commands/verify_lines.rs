@@ -42,7 +42,8 @@ enum Failure {
 pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
     match (verify(&arguments.input, io::stdin().lock()), output) {
         (Ok(verified), Format::Table) => {
-            let (lines, partitions) = (verified.lines, verified.partitions.len());
+            let lines = verified.lines;
+            let partitions = verified.partitions.len();
             say!("verified: {lines} lines, each exactly once, in order in each of {partitions} partitions");
             ExitCode::SUCCESS
         }

@@ -58,7 +58,8 @@ impl Writers {
     /// # Panics
     /// If one cannot be built.
     pub async fn start(cluster: &Cluster, topic: &TopicName, first: u32, count: u32, partitions: u32) -> Self {
-        let (journal, bursts) = (watch::Sender::default(), watch::Sender::default());
+        let journal = watch::Sender::default();
+        let bursts = watch::Sender::default();
         let mut tasks = Vec::new();
         for writer in first..first + count {
             let producer = cluster.client().await.producer(topic).build().await;
@@ -192,7 +193,8 @@ impl Journal {
     #[must_use]
     pub fn acknowledged(&self) -> Vec<Acknowledged> {
         let acknowledged = |entry: &Entry| {
-            let (offset, partition) = (*entry.outcome.as_ref().ok()?, entry.partition);
+            let offset = *entry.outcome.as_ref().ok()?;
+            let partition = entry.partition;
             Some(Acknowledged { writer: entry.writer, number: entry.number, partition, offset })
         };
         self.entries.iter().filter_map(acknowledged).collect()

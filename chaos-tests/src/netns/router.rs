@@ -80,7 +80,8 @@ impl Router {
         }
         self.places += 1;
         let place = Namespace(self.places);
-        let (number, name) = (place.0, format!("n{}", place.0));
+        let number = place.0;
+        let name = format!("n{}", place.0);
         ip(
             None,
             &[

@@ -82,7 +82,8 @@ impl NodeFaults {
     /// # Errors
     /// If the file cannot be written.
     pub fn install(self, data_dir: &Path) -> io::Result<()> {
-        let (file, new) = (data_dir.join(FAULTS), data_dir.join(format!("{FAULTS}.new")));
+        let file = data_dir.join(FAULTS);
+        let new = data_dir.join(format!("{FAULTS}.new"));
         fs::write(&new, serde_json::to_vec(&self)?)?;
         fs::rename(new, file)
     }

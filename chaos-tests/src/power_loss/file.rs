@@ -148,7 +148,8 @@ impl VfsFile for Cached {
                     let start = position.max(*at);
                     let end = (position + buffer.len() as u64).min(at + bytes.len() as u64);
                     if start < end {
-                        let (into, from) = ((start - position) as usize, (start - at) as usize);
+                        let into = (start - position) as usize;
+                        let from = (start - at) as usize;
                         let length = (end - start) as usize;
                         buffer[into..into + length].copy_from_slice(&bytes[from..from + length]);
                     }

@@ -90,7 +90,8 @@ fn what_a_failed_sync_was_to_write_is_seen_and_never_written() {
 #[test]
 fn of_some_unsynced_writes_whole_sectors_are_left() {
     const SIZE: usize = 3_000;
-    let (mut torn, mut whole) = (0, 0);
+    let mut torn = 0;
+    let mut whole = 0;
     for seed in 0..200 {
         let disk = Disk::new();
         let start = 100 + seed % 700;
@@ -209,7 +210,8 @@ fn a_sync_waits_while_it_is_held() {
 #[test]
 fn a_file_that_replaces_another_is_there_after_the_sync_of_the_directory_and_the_other_before() {
     let directory = tempfile::TempDir::new().unwrap();
-    let (old, new) = (directory.path().join("a"), directory.path().join("a.new"));
+    let old = directory.path().join("a");
+    let new = directory.path().join("a.new");
     let write = |vfs: &PowerLossVfs, path: &Path, bytes: &[u8]| {
         let file = vfs.create(path).unwrap();
         file.write_all_at(&[std::io::IoSlice::new(bytes)], 0).unwrap();

@@ -248,7 +248,8 @@ async fn a_link_that_corrupts_flips_bits_one_way_until_it_is_healed() {
 
 #[tokio::test]
 async fn a_link_that_corrupts_spares_clients_whose_protocol_has_no_checksums() {
-    let (links, port) = (Arc::new(Links::default()), free_ports(1)[0]);
+    let links = Arc::new(Links::default());
+    let port = free_ports(1)[0];
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let target = listener.local_addr().unwrap();
     let _proxy = Proxy::start(port, Dialers::Clients, 2, target, Arc::clone(&links)).await.unwrap();

@@ -6,7 +6,8 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity}
 /// Returns the CPUs that this thread may use, beginning with its current one.
 #[cfg(target_os = "linux")]
 pub(super) fn cpus() -> Vec<usize> {
-    let (allowed, current) = (sched_getaffinity(None).unwrap_or_default(), sched_getcpu());
+    let allowed = sched_getaffinity(None).unwrap_or_default();
+    let current = sched_getcpu();
     (current..CpuSet::MAX_CPU).chain(0..current).filter(|cpu| allowed.is_set(*cpu)).collect()
 }
 

@@ -248,7 +248,8 @@ mod tests {
     fn the_command_names_only_what_the_seed_does_not_decide() {
         let mut limits = Limits { seconds: SECONDS, ..Limits::default() };
         assert_eq!(limits.command(7), "make simulate SEED=7");
-        (limits.faults, limits.nemeses) = (Some([2, 5].into()), vec![NemesisKind::Kill]);
+        limits.faults = Some([2, 5].into());
+        limits.nemeses = vec![NemesisKind::Kill];
         assert_eq!(limits.command(7), "make simulate SEED=7 ARGS='--nemesis=kill --faults=2,5'");
         limits.has_compaction = Some(true);
         assert_eq!(limits.command(7), "make simulate SEED=7 ARGS='--nemesis=kill --compaction --faults=2,5'");

@@ -85,7 +85,8 @@ impl Run {
         let journal = fs::read_to_string(self.directory.path().join("nemesis.jsonl")).unwrap_or_default();
         let entries = journal.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
         let describe = |entry: Value| {
-            let (seconds, detail) = (entry["at_ns"].as_f64()? / 1e9, entry["detail"].as_str()?.split(';').next()?);
+            let seconds = entry["at_ns"].as_f64()? / 1e9;
+            let detail = entry["detail"].as_str()?.split(';').next()?;
             Some(format!("{:>3}  at {seconds:5.1} s  {}: {detail}", entry["fault"].as_u64()?, entry["kind"].as_str()?))
         };
         entries.filter(|entry| entry["state"] != "healed").filter_map(describe).collect()
@@ -144,7 +145,9 @@ impl Simulator {
         thread::scope(|scope| {
             let cpus = cpus();
             for job in 0..jobs.map_or(cpu_count, NonZero::get) {
-                let (sender, work, cpu) = (sender.clone(), &work, cpus.iter().cycle().nth(job).copied());
+                let sender = sender.clone();
+                let work = &work;
+                let cpu = cpus.iter().cycle().nth(job).copied();
                 scope.spawn(move || {
                     cpu.into_iter().for_each(pin);
                     while next().is_some_and(|(place, seed)| sender.send((place, work(seed))).is_ok()) {}
@@ -168,7 +171,8 @@ impl Simulator {
         let options = scenario(failed.seed, &self.limits);
         let planned = plan(failed.seed, &options.nemeses, options.faults_for, options.pace);
         let is_on = |fault: &u64| self.limits.faults.as_ref().is_none_or(|faults| faults.contains(fault));
-        let (kind, mut smallest) = (failed.kinds().into_iter().next()?, None);
+        let kind = failed.kinds().into_iter().next()?;
+        let mut smallest = None;
         minimize(planned.iter().map(|step| step.fault).filter(is_on).collect(), |faults| {
             let mut simulator = self.clone();
             simulator.limits.faults = Some(faults.iter().copied().collect::<BTreeSet<_>>());

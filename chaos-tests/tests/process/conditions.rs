@@ -67,7 +67,8 @@ async fn a_node_that_cannot_serve_clients_says_so_wherever_it_is_asked() {
     cluster.wait_until_up().await;
     // The client knows only the third node; the others will have problems.
     let third = cluster.nodes[2].client_address();
-    let (client, cli) = (connect(&third, Duration::from_secs(15)).await, Cli::new(&third));
+    let client = connect(&third, Duration::from_secs(15)).await;
+    let cli = Cli::new(&third);
     cluster.create_topic(&client, "orders", 2).await;
     until_healthy(&cli).await;
     until("all are ready", TOLD_WITHIN, async || {

@@ -25,7 +25,8 @@ async fn a_dead_node_costs_the_idle_others_little() {
     let (Some(before), began) = (used(), Instant::now()) else { return };
     // This is the time of the measurement, not a wait for a condition.
     tokio::time::sleep(Duration::from_secs(3)).await;
-    let (after, took) = (used().unwrap(), began.elapsed());
+    let after = used().unwrap();
+    let took = began.elapsed();
     for (after, before) in after.into_iter().zip(before) {
         let share = (after - before).as_secs_f64() / took.as_secs_f64();
         println!("a survivor uses {share:.2} of a processor");

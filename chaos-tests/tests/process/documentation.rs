@@ -166,7 +166,8 @@ async fn run(project: &Path, page: &Path, commands: &str) -> Vec<String> {
         kill_process_group(group, Signal::KILL).unwrap();
         panic!("{} takes longer than {PAGE_MAX:?}", page.display());
     }
-    let (text, log) = (fs::read_to_string(page).unwrap(), String::from_utf8_lossy(&log));
+    let text = fs::read_to_string(page).unwrap();
+    let log = String::from_utf8_lossy(&log);
     let mut printed = log.lines();
     for line in text
         .split("The output ends with:\n\n```text\n")

@@ -164,7 +164,8 @@ async fn seeds_with_one_secret_form_a_closed_cluster_which_takes_only_nodes_that
 async fn seeds_without_a_common_secret_say_so_and_form_a_cluster_once_they_have_one() {
     let _alone = alone().await;
     let fixture = Fixture::new();
-    let (secret, other) = (fixture.secret("secret").await, fixture.secret("other").await);
+    let secret = fixture.secret("secret").await;
+    let other = fixture.secret("other").await;
     let mut nodes = fixture.seeds(NodeKind::Shipped, &[Some(secret.as_path()), Some(other.as_path())]);
     for node in &nodes {
         wait_until_logged(node, "it has a different cluster secret: give all seeds the same file").await;
@@ -215,7 +216,8 @@ async fn a_node_that_is_none_of_the_seeds_joins_their_cluster() {
     let _alone = alone().await;
     let fixture = Fixture::new();
     let ports = free_ports(2);
-    let (seed, way_in) = (format!("127.0.0.1:{}", ports[1]), |seed: &str| WayIn::Seeds(seed.to_owned()));
+    let seed = format!("127.0.0.1:{}", ports[1]);
+    let way_in = |seed: &str| WayIn::Seeds(seed.to_owned());
     // As the pods of a set start: all with the same settings, in any order.
     let mut later = fixture.newcomer("later", way_in(&seed), None);
     later.start();

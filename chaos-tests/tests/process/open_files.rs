@@ -27,7 +27,8 @@ async fn a_topic_that_takes_all_files_harms_no_other_and_all_heals_when_there_ar
     let _alone = alone().await;
     let cluster = Cluster::start(NodeKind::Shipped, 1).await;
     let client = cluster.client().await;
-    let (orders, many) = ("orders".parse().unwrap(), "many".parse().unwrap());
+    let orders = "orders".parse().unwrap();
+    let many = "many".parse().unwrap();
     let config = |partitions| TopicConfig {
         partitions,
         segment_bytes: 1 << 20,

@@ -24,7 +24,8 @@ fn seeds() -> (TempDir, Vec<Node>) {
 }
 
 fn seeds_of(kind: NodeKind, count: u16) -> (TempDir, Vec<Node>) {
-    let (place, ports) = (tempfile::tempdir().unwrap(), free_ports(3 * count));
+    let place = tempfile::tempdir().unwrap();
+    let ports = free_ports(3 * count);
     let seeds: Vec<String> = ports.chunks_exact(3).map(|ports| format!("127.0.0.1:{}", ports[1])).collect();
     let seed = |ports: &[u16]| {
         let directory = place.path().join(ports[0].to_string());
@@ -182,7 +183,8 @@ async fn a_leader_that_has_lost_its_majority_does_not_keep_the_alerts_silent() {
     until("nothing counts as led", WITHIN, async || {
         let metrics = metrics_of(&nodes[0]).await?;
         let value = |name: &str| metrics.lines().find_map(|line| line.strip_prefix(name)?.parse::<f64>().ok());
-        let (leaderless, all) = (value("quorate_leaderless_partitions "), value("quorate_partitions "));
+        let leaderless = value("quorate_leaderless_partitions ");
+        let all = value("quorate_partitions ");
         let is_told = all >= Some(4.0) && leaderless == all && value("quorate_metadata_leader ") == Some(0.0);
         if is_told { Ok(()) } else { Err(metrics.clone()) }
     })
@@ -251,7 +253,8 @@ async fn replace_a_node(is_moved: bool) {
     nodes[2].kill_9();
     fs::remove_dir_all(&nodes[2].data_dir).unwrap();
     if is_moved {
-        let (ports, way_in) = (free_ports(2), WayIn::Join(nodes[0].peer_address()));
+        let ports = free_ports(2);
+        let way_in = WayIn::Join(nodes[0].peer_address());
         let mut moved = Node::new(NodeKind::Shipped, &nodes[2].data_dir, (ports[0], ports[1]), way_in);
         moved.settings.clone_from(&nodes[2].settings);
         nodes[2] = moved;
@@ -281,7 +284,8 @@ async fn the_doctor_names_a_node_that_lacks_a_listener_of_the_others() {
     let listener = |port: u16| ("QUORATE_LISTENERS".to_owned(), format!("outside=127.0.0.1:{port}"));
     nodes[0].settings.push(listener(ports[0]));
     start_all(&mut nodes).await;
-    let (cli, first) = (Cli::of(&binary("quorate")), nodes[0].client_address());
+    let cli = Cli::of(&binary("quorate"));
+    let first = nodes[0].client_address();
     let directory = tempfile::tempdir().unwrap();
     let arguments = ["doctor", "--server", first.as_str(), "--dir", directory.path().to_str().unwrap()];
     until("the doctor warns", WITHIN, async || {

@@ -86,8 +86,8 @@ async fn a_data_directory_or_port_in_use_is_refused() {
 /// Checks that a process exits because another one is running as node 3, at this address.
 async fn assert_exits_as_duplicate(node: &mut Node, running_at: &str) {
     let status = node.exited(REFUSED_WITHIN).await;
-    let (log, reason) =
-        (node.log(), format!("quorate-node: another process is already running as node 3 at {running_at}"));
+    let log = node.log();
+    let reason = format!("quorate-node: another process is already running as node 3 at {running_at}");
     assert!(status.code() == Some(3) && log.lines().last().is_some_and(|line| line.starts_with(&reason)), "{log}");
 }
 

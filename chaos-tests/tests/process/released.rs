@@ -77,7 +77,8 @@ async fn opens_whole(archive: &Path, offsets: [u64; 2]) {
 
         let read = cli.ok(&["consume", "orders", "--format", "%p %o %v|%h\\n"], b"").await;
         let read = String::from_utf8(read).unwrap();
-        let (first, second) = (partition(&read, 0), partition(&read, 1));
+        let first = partition(&read, 0);
+        let second = partition(&read, 1);
         assert_eq!(
             (first[0].0, first.len(), second[0].0, second.len()),
             (100, RECORDS[0], 0, RECORDS[1]),
@@ -122,7 +123,8 @@ async fn a_data_directory_with_compacted_runs_is_read_and_compacted_again() {
     let directory = tempfile::tempdir().unwrap();
     let mut node = unpacked(&fixtures().join("compacted.tar.gz"), directory.path()).await;
     node.start();
-    let (client, topic) = (connect(&node.client_address(), CONNECT_MAX).await, "prices".parse().unwrap());
+    let client = connect(&node.client_address(), CONNECT_MAX).await;
+    let topic = "prices".parse().unwrap();
     wait_until_healthy(&client).await;
     let mut expected = vec![
         "2 none-a=new",
@@ -149,7 +151,8 @@ async fn a_data_directory_with_transactions_shows_only_the_committed_ones() {
     let directory = tempfile::tempdir().unwrap();
     let mut node = unpacked(&fixtures().join("transactions.tar.gz"), directory.path()).await;
     node.start();
-    let (client, topic) = (connect(&node.client_address(), CONNECT_MAX).await, "ledger".parse().unwrap());
+    let client = connect(&node.client_address(), CONNECT_MAX).await;
+    let topic = "ledger".parse().unwrap();
     wait_until_healthy(&client).await;
     until("the open transaction has timed out", CONNECT_MAX, async || {
         let found = client.partition_transactions(&topic, 0).await.map_err(|error| error.to_string())?;

@@ -56,7 +56,8 @@ fn mode(path: &Path) -> u32 {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_secure_cluster_serves_its_owner_by_the_same_commands_and_nobody_else() {
     let _alone = alone().await;
-    let (anna, bob) = (User::new("CORP\\anna"), User::new("bob"));
+    let anna = User::new("CORP\\anna");
+    let bob = User::new("bob");
     let port = free_ports(204)[0];
     let started = anna.run(&format!("local start --secure --detach --base-port {port}")).await;
     println!("started within {:.2?}", started.took);
@@ -102,9 +103,11 @@ async fn a_secure_cluster_serves_its_owner_by_the_same_commands_and_nobody_else(
 #[tokio::test(flavor = "multi_thread")]
 async fn an_open_cluster_is_closed_when_it_starts_again_and_another_one_stays_as_it_is() {
     let _alone = alone().await;
-    let (mut anna, bob) = (User::new("anna"), User::new("bob"));
+    let mut anna = User::new("anna");
+    let bob = User::new("bob");
     let ports = free_ports(402);
-    let (first, second) = (ports[0], ports[201]);
+    let first = ports[0];
+    let second = ports[201];
     let start = format!("local start --nodes 1 --detach --base-port {first}");
     let began = anna.run(&start).await;
     println!("an open one started within {:.2?}", began.took);

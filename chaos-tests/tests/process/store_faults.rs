@@ -20,13 +20,14 @@ async fn wait_for_condition(client: &Client, kind: &str) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_whose_store_fails_or_hangs_sends_clients_elsewhere_and_recovers() {
     let _alone = alone().await;
-    let (directory, source) =
-        (tempfile::tempdir().unwrap(), concat!(env!("CARGO_MANIFEST_DIR"), "/tests/process/store_faults.c"));
+    let directory = tempfile::tempdir().unwrap();
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/process/store_faults.c");
     let library = directory.path().join("store_faults.so");
     assert!(Command::new("cc").args(["-shared", "-fPIC", source, "-o"]).arg(&library).status().unwrap().success());
     let cluster = Cluster::start_with(NodeKind::Shipped, 3, &[("LD_PRELOAD", library.to_str().unwrap())]).await;
-    let (client, cli, store) =
-        (cluster.client().await, Cli::new(&cluster.nodes[0].client_address()), cluster.nodes[0].data_dir.join("store"));
+    let client = cluster.client().await;
+    let cli = Cli::new(&cluster.nodes[0].client_address());
+    let store = cluster.nodes[0].data_dir.join("store");
     for (marker, kind) in [("syncs-fail", "storage_failed"), ("syncs-hang", "disk_stalled")] {
         fs::write(store.join(marker), "").unwrap();
         let topic = cluster.create_topic(&client, marker, 3).await;
@@ -45,7 +46,8 @@ async fn a_node_whose_store_fails_or_hangs_sends_clients_elsewhere_and_recovers(
 async fn a_node_whose_store_is_corrupt_rejoins_after_a_pause_and_keeps_its_files() {
     let _alone = alone().await;
     let mut cluster = Cluster::start(NodeKind::Shipped, 3).await;
-    let (client, cli) = (cluster.client().await, cluster.cli());
+    let client = cluster.client().await;
+    let cli = cluster.cli();
     let topic = cluster.create_topic(&client, "orders", 2).await;
     cli.ok(&["produce", "orders"], b"one\n").await;
     let paused =

@@ -18,7 +18,8 @@ async fn no_command_outlasts_its_timeout_while_a_majority_hangs() {
     cli.ok(&["produce", "orders"], b"before\n").await;
     cluster.nodes[..2].iter().for_each(Node::pause);
 
-    let (live, hung) = (cluster.nodes[2].client_address(), cluster.nodes[0].client_address());
+    let live = cluster.nodes[2].client_address();
+    let hung = cluster.nodes[0].client_address();
     let all = cluster.servers();
     let commands: [&[&str]; 8] = [
         &["cluster", "info"],

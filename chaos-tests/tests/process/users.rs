@@ -54,7 +54,8 @@ async fn a_cluster_is_closed_and_a_user_does_what_he_was_given_the_right_to() {
     anna.ok(&["user", "create", "bob", "--password-stdin"], b"correct horse\n").await;
     let given = anna.ok(&["grant", "bob", "write", "shop/orders", "--group", "billing"], b"").await;
     assert_eq!(given, b"bob has: write shop/orders, read group:billing\n");
-    let (home, address) = (tempfile::tempdir().unwrap(), cluster.nodes[0].client_address());
+    let home = tempfile::tempdir().unwrap();
+    let address = cluster.nodes[0].client_address();
     let add = ["context", "add", "prod", &address, "--login", "anna", "--secret-stdin"];
     for (secret, is_wrong) in [("wrong", true), (&login["anna:".len()..], false)] {
         let added = anonymous.with_home(home.path(), "anna").run(&add, secret.as_bytes()).await;
@@ -86,7 +87,8 @@ async fn a_cluster_is_closed_and_a_user_does_what_he_was_given_the_right_to() {
         let checked: Value = serde_json::from_slice(&ran.stdout).unwrap();
         (ran.code, checked["allowed"].as_bool())
     };
-    let (yes, no) = ((Some(0), Some(true)), (Some(1), Some(false)));
+    let yes = (Some(0), Some(true));
+    let no = (Some(1), Some(false));
     assert_eq!([may("bob", "write").await, may("bob/ci", "write").await, may("bob/ci", "read").await], [yes, no, yes]);
 
     anna.ok(&["token", "revoke", "bob/ci"], b"").await;

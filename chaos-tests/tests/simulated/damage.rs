@@ -26,7 +26,8 @@ impl Orders {
     async fn scrubbed_every(interval: &str) -> Self {
         let settings = [("QUORATE_LOG__TAIL_CACHE_BYTES", "4MiB"), ("QUORATE_LOG__SCRUB_INTERVAL", interval)];
         let cluster = Cluster::start_with(NodeKind::Simulated, 3, &settings).await;
-        let (client, topic) = (cluster.client().await, TopicName::parse("orders").unwrap());
+        let client = cluster.client().await;
+        let topic = TopicName::parse("orders").unwrap();
         let config = TopicConfig { partitions: 1, segment_bytes: MIB as u64, ..TopicConfig::default() };
         create_topic(&client, &topic, config).await.unwrap();
         Self { cluster, client, topic }
@@ -107,7 +108,8 @@ async fn a_leader_that_cannot_read_its_snapshot_is_replaced() {
     let follower = (orders.leader().await + 1) % 3;
     orders.cluster.nodes[follower].kill_9();
     orders.fill().await;
-    let (leader, before) = (orders.leader().await, orders.partition().await);
+    let leader = orders.leader().await;
+    let before = orders.partition().await;
     let first = orders.segments(&before, leader).remove(0);
     orders.client.trim(&orders.topic, 0, 16).await.unwrap();
     let kept = async || Some(orders.segments(&before, leader)).filter(|kept| kept[0] != first).ok_or(String::new());
@@ -140,7 +142,8 @@ async fn a_damaged_replica_is_elected_if_no_intact_one_is_left() {
         return;
     }
     let mut orders = Orders::damaged_everywhere().await;
-    let (client, topic) = (orders.client.clone(), orders.topic.clone());
+    let client = orders.client.clone();
+    let topic = orders.topic.clone();
     let append = async || client.append(&topic).records([Record::new("later", 0)]).await.unwrap().first_offset;
     for index in 0..3 {
         orders.cluster.nodes[index].kill_9();
@@ -179,7 +182,8 @@ async fn the_damaged_state_of_a_coordinator_is_found_and_repaired() {
         return;
     }
     let mut orders = Orders::start().await;
-    let (client, group) = (orders.client.clone(), Name::parse("billing").unwrap());
+    let client = orders.client.clone();
+    let group = Name::parse("billing").unwrap();
     orders.fill().await;
     let id = PartitionId { topic: client.topic(&orders.topic).await.unwrap().id, index: 0 };
     for offset in 1..=32 {
@@ -191,7 +195,8 @@ async fn the_damaged_state_of_a_coordinator_is_found_and_repaired() {
     };
     let partition = until("the coordinator is known", WITHIN, written).await;
     let leader = partition.leader.unwrap().0 as usize - 1;
-    let (node, active) = (&orders.cluster.nodes[leader], orders.segments(&partition, leader).remove(0));
+    let node = &orders.cluster.nodes[leader];
+    let active = orders.segments(&partition, leader).remove(0);
     node.alter_file(&active, |bytes| bytes[2_000..2_200].fill(7)).unwrap();
     let is_repaired = async || match node.disk().unwrap().bytes(&active)[2_000..2_200] == [7; 200] {
         true => Err(node.log_tail()),
@@ -213,7 +218,8 @@ async fn the_scrubber_skips_young_segments_but_none_from_before_a_restart() {
     orders.fill().await;
     orders.assert_whole().await;
     let partition = orders.partition().await;
-    let (young, restarted) = (orders.segments(&partition, 0), orders.segments(&partition, 1));
+    let young = orders.segments(&partition, 0);
+    let restarted = orders.segments(&partition, 1);
     orders.cluster.nodes[1].stop().await;
     orders.cluster.nodes[1].start();
     let evicted =

@@ -35,7 +35,8 @@ impl People {
     /// Starts three nodes with a compacted topic. Each partition has both values on all nodes.
     async fn start(partitions: u32, settings: &[(&str, &str)]) -> Self {
         let cluster = Cluster::start_with(NodeKind::Simulated, 3, settings).await;
-        let (client, topic) = (cluster.client().await, TopicName::parse("people").unwrap());
+        let client = cluster.client().await;
+        let topic = TopicName::parse("people").unwrap();
         let config = TopicConfig { partitions, replication_factor: 3, ..TopicConfig::default() };
         let options = TopicOptionChanges::new().set("cleanup.policy", "compact");
         client.create_topic_with_options(&topic, config, options).await.unwrap();
@@ -201,7 +202,8 @@ async fn a_pass_that_began_before_the_tombstone_leaves_no_copy() {
 #[tokio::test(flavor = "multi_thread")]
 async fn only_a_compacted_topic_accepts_a_request() {
     let people = People::start(1, &[]).await;
-    let (client, policy) = (&people.client, |policy| TopicAlteration::default().option("cleanup.policy", policy));
+    let client = &people.client;
+    let policy = |policy| TopicAlteration::default().option("cleanup.policy", policy);
     client.alter_topic(&people.topic, &policy("delete")).await.unwrap();
     let error = until("the leader rejects it", WITHIN, async || {
         client.compact(&people.topic).await.err().ok_or_else(|| "it accepts it".to_owned())

@@ -38,8 +38,8 @@ fn restart_with_damage(node: &mut Node) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_node_rejoins_once_a_day_and_never_abandons_a_sole_replica() {
     let (mut cluster, client, topic) = start().await;
-    let (single, config) =
-        ("single".parse().unwrap(), TopicConfig { partitions: 3, replication_factor: 1, ..TopicConfig::default() });
+    let single = "single".parse().unwrap();
+    let config = TopicConfig { partitions: 3, replication_factor: 1, ..TopicConfig::default() };
     client.create_topic(&single, config).await.unwrap();
     let journal = Writers::run(&cluster, &topic, 0, 1, 3).await;
     restart_with_damage(&mut cluster.nodes[2]);
@@ -99,7 +99,8 @@ async fn a_new_partition_gets_a_leader_although_its_first_candidate_never_return
         sleep(delay * 3 / 2).await;
         cluster.nodes[victim as usize - 1].kill_9();
     };
-    let (name, config) = ("new".parse().unwrap(), TopicConfig { partitions: 3, ..TopicConfig::default() });
+    let name = "new".parse().unwrap();
+    let config = TopicConfig { partitions: 3, ..TopicConfig::default() };
     tokio::join!(create_topic(&client, &name, config), kill).0.unwrap();
 }
 

@@ -30,7 +30,8 @@ impl Events {
     async fn start(size: u16, partitions: u32, options: TopicOptionChanges) -> Self {
         let cluster =
             Cluster::start_with(NodeKind::Simulated, size, &[("QUORATE_LIMITS__KEY_INDEX_MEMORY", "2KiB")]).await;
-        let (client, topic) = (cluster.client().await, TopicName::parse("events").unwrap());
+        let client = cluster.client().await;
+        let topic = TopicName::parse("events").unwrap();
         let config = TopicConfig { partitions, replication_factor: size.min(3).into(), ..TopicConfig::default() };
         client.create_topic_with_options(&topic, config, options).await.unwrap();
         Self { cluster, client, topic }
@@ -93,7 +94,8 @@ async fn one_of_racing_writers_succeeds_and_its_retry_is_no_conflict_on_the_next
     assert_eq!(racers.iter().filter(|code| **code == Some(ErrorCode::EndOffsetMismatch)).count(), 7, "{racers:?}");
     assert_eq!((others, events.offsets("a").await.len()), (vec![None; 8], 1));
 
-    let (stream, last) = (events.key("a"), events.offsets("a").await[0]);
+    let stream = events.key("a");
+    let last = events.offsets("a").await[0];
     let pay = || stream.append([Record::new("paid", 0), Record::new("sent", 0)]).if_last(last).idempotency_key("pay");
     let first = pay().await.unwrap();
     let leader = events.leader().await;
@@ -199,7 +201,8 @@ async fn trims_compaction_and_moves_keep_the_index_right() {
 async fn the_index_shrinks_after_its_keys_are_deleted() {
     let options = TopicOptionChanges::new().index_keys().compacted().set("delete.retention.ms", 0);
     let events = Events::start(1, 1, options).await;
-    let (client, topic) = (&events.client, &events.topic);
+    let client = &events.client;
+    let topic = &events.topic;
     events.fill(0..200).await;
     client.append(topic).records((0..10_000).map(|key| tombstone(format!("deleted-{key}")))).await.unwrap();
     let info = client.topic(topic).await.unwrap();
@@ -237,7 +240,9 @@ async fn an_open_transaction_holds_back_only_its_own_keys() {
 #[tokio::test(flavor = "multi_thread")]
 async fn bad_input_changes_nothing() {
     let events = Events::start(1, 2, TopicOptionChanges::new()).await;
-    let (client, topic, away) = (&events.client, &events.topic, 1 - partition_of_key(b"a", 2));
+    let client = &events.client;
+    let topic = &events.topic;
+    let away = 1 - partition_of_key(b"a", 2);
     let error = async |append: Append| append.await.unwrap_err().to_string();
     assert!(error(events.append("a").if_new()).await.contains("has no key index"));
     events.append("a").partition(away).await.unwrap();

@@ -174,7 +174,8 @@ async fn the_topic_of_the_consumer_groups_follows_the_size_of_the_cluster() {
         return;
     }
     let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
-    let (client, group) = (cluster.client().await, Name::parse("billing").unwrap());
+    let client = cluster.client().await;
+    let group = Name::parse("billing").unwrap();
     let topic = cluster.create_topic(&client, "orders", 2).await;
     let producer = client.producer(&topic).build().await.unwrap();
     let append = async |count: u32| {
@@ -302,7 +303,8 @@ async fn a_dead_node_is_removed_and_comes_back_as_another() {
     let mut cluster = Cluster::start(NodeKind::Simulated, 4).await;
     let traffic = Traffic::start(&cluster).await;
     let victim = busiest_leader(&cluster.client().await, &traffic.topic).await;
-    let (client, id) = (cluster.client().await, victim as u64 + 1);
+    let client = cluster.client().await;
+    let id = victim as u64 + 1;
     let early = rejected_removal(&client, id, Departure::Dead).await;
     assert!(early.contains("it is not dead"), "{early}");
     cluster.nodes[victim].kill_9();

@@ -62,7 +62,8 @@ async fn partitions_without_a_majority_go_on_from_what_is_left() {
     }
     let mut cluster = Cluster::start(NodeKind::Simulated, 3).await;
     let client = cluster.client().await;
-    let (twice, thrice) = (create(&client, "twice", 2).await, create(&client, "thrice", 3).await);
+    let twice = create(&client, "twice", 2).await;
+    let thrice = create(&client, "thrice", 3).await;
     let mut of_twice = Writers::run(&cluster, &twice, 0, 2, PARTITIONS).await;
     let mut of_thrice = Writers::run(&cluster, &thrice, 0, 2, PARTITIONS).await;
     assert_eq!(without_majority(&client, &twice).await, []);

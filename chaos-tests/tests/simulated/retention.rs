@@ -19,7 +19,8 @@ const MIB: u64 = 1 << 20;
 
 /// Appends records of about 1 kB that begin with these numbers.
 async fn produce(client: &Client, topic: &TopicName, numbers: Range<u64>) {
-    let (producer, filler) = (client.producer(topic).build().await.unwrap(), "x".repeat(1000));
+    let producer = client.producer(topic).build().await.unwrap();
+    let filler = "x".repeat(1000);
     let mut deliveries = Vec::new();
     for number in numbers {
         deliveries.push(producer.send(Record::new(format!("{number} {filler}"), 0).into()).await.unwrap());
@@ -135,7 +136,8 @@ async fn records_are_kept_for_a_time_and_found_by_time() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_with_stale_metadata_deletes_no_records() {
     let cluster = Cluster::start_with(NodeKind::Simulated, 3, &[OFTEN]).await;
-    let (client, topic) = (cluster.client().await, "orders".parse().unwrap());
+    let client = cluster.client().await;
+    let topic = "orders".parse().unwrap();
     let config =
         TopicConfig { replication_factor: 1, segment_bytes: MIB, retention_bytes: Some(MIB), ..TopicConfig::default() };
     let leader = client.create_topic(&topic, config).await.unwrap().partitions[0].replicas[0].node.0;

@@ -97,7 +97,8 @@ async fn a_topic_that_is_deleted_while_its_replicas_are_made_leaves_nothing() {
     let config = TopicConfig { partitions: 300, replication_factor: 3, ..TopicConfig::default() };
     let creating = tokio::spawn({
         // A short timeout, because this call may wait for leaders of a topic that is gone.
-        let (client, topic) = (connect(&cluster.servers(), Duration::from_secs(2)).await, topic.clone());
+        let client = connect(&cluster.servers(), Duration::from_secs(2)).await;
+        let topic = topic.clone();
         async move { client.create_topic(&topic, config).await }
     });
     until("the topic is there", GONE_MAX, async || client.topic(&topic).await.map_err(|error| error.to_string())).await;

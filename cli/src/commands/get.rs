@@ -49,15 +49,16 @@ impl View for VersionView {
 }
 
 pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), Failure> {
-    let (topic, format) =
-        (&args.topic.topic, RecordFormat::select(context.format, args.format, RecordFormat::values())?);
+    let topic = &args.topic.topic;
+    let format = RecordFormat::select(context.format, args.format, RecordFormat::values())?;
     let client = context.connect().await?;
     // The index has the version even if the record is only in the archive.
     if args.key_version
         && let info = client.topic(topic).await?
         && client.topic_options(&info).await?.is_tiered()
     {
-        let (key, timeline) = (args.key.as_bytes(), client.timeline(&info).await?);
+        let key = args.key.as_bytes();
+        let timeline = client.timeline(&info).await?;
         let found = client
             .key(topic, key.to_vec())
             .read_raw(&info, quorate::KeyStream::END, 1, std::time::Duration::ZERO)

@@ -60,7 +60,8 @@ pub(crate) struct TableArgs {
 }
 
 pub(crate) async fn run(context: &Context, args: TableArgs) -> Result<(), Failure> {
-    let (topic, key) = (&args.topic.topic, args.key.as_deref().map(OsStrExt::as_bytes));
+    let topic = &args.topic.topic;
+    let key = args.key.as_deref().map(OsStrExt::as_bytes);
     let default = if key.is_some() { RecordFormat::values() } else { RecordFormat::keys_and_values() };
     let format = RecordFormat::select(context.format, args.format, default)?;
     let client = context.connect().await?;
@@ -118,7 +119,8 @@ async fn follow(mut changes: TableChanges, writer: &mut RecordWriter) -> Result<
         };
         let Some(TableChange { entry, previous, .. }) = next.transpose()? else { return Ok(()) };
         let deleted = previous.map(|mut deleted| {
-            (deleted.record.value, deleted.record.headers) = (None, Vec::new());
+            deleted.record.value = None;
+            deleted.record.headers = Vec::new();
             deleted
         });
         if let Some(record) = entry.or(deleted) {

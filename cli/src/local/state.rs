@@ -310,7 +310,8 @@ impl LocalDir {
 
     /// Saves the cluster. After a crash the file holds the old or the new state.
     pub(crate) fn save(&self, cluster: &LocalCluster) -> Result<(), Failure> {
-        let (path, fresh) = (self.state_path(), self.path.join("cluster.json.new"));
+        let path = self.state_path();
+        let fresh = self.path.join("cluster.json.new");
         let text = serde_json::to_vec_pretty(cluster).map_err(|error| failed("write", &path, &error.into()))?;
         File::create(&fresh)
             .and_then(|mut file| file.write_all(&text).and_then(|()| file.sync_all()))

@@ -103,7 +103,8 @@ pub(crate) async fn until_formed(
         agreed = 0;
         sleep(CLUSTER_POLL).await;
     }
-    let (first, dir_flag) = (cluster.members().next().map_or(1, |node| node.number), dir.flag());
+    let first = cluster.members().next().map_or(1, |node| node.number);
+    let dir_flag = dir.flag();
     Err(Failure::message(format!(
         "the cluster did not form in time, {missing}, see `quorate local logs {first}{dir_flag}`"
     )))
@@ -135,7 +136,8 @@ pub(crate) async fn until_healthy(cluster: &LocalCluster, deadline: Instant) -> 
 }
 
 fn unhealthy_reason(info: &ClusterInfo) -> Option<String> {
-    let (leaderless, lacking) = (info.leaderless_partition_count, info.under_replicated_partition_count);
+    let leaderless = info.leaderless_partition_count;
+    let lacking = info.under_replicated_partition_count;
     (leaderless + lacking > 0)
         .then(|| format!("{leaderless} partitions have no leader and {lacking} are under-replicated"))
 }
@@ -168,7 +170,8 @@ pub(crate) async fn until_answering(
         sleep(CLUSTER_POLL).await;
     }
     ensure_running(dir, started)?;
-    let (number, dir_flag) = (node.number, dir.flag());
+    let number = node.number;
+    let dir_flag = dir.flag();
     Err(Failure::message(format!(
         "node {number} is running but did not respond in time, {why}, see `quorate local logs {number}{dir_flag}`"
     )))

@@ -205,7 +205,8 @@ fn a_table_has_the_current_values_and_follows_changes() {
     let mut command = Command::new(program());
     command.args(["table", "users", "bob", "--follow", "--server", &format!("127.0.0.1:{}", local.port)]);
     let mut follower = command.stdout(Stdio::piped()).spawn().unwrap();
-    let (lines, (sender, printed)) = (BufReader::new(follower.stdout.take().unwrap()).lines(), mpsc::channel());
+    let lines = BufReader::new(follower.stdout.take().unwrap()).lines();
+    let (sender, printed) = mpsc::channel();
     thread::spawn(move || lines.map_while(Result::ok).try_for_each(|line| sender.send(line)));
     let first = printed.recv_timeout(WITHIN);
     run(&local, "produce users --key-separator :", "alice:5\nbob:6\n");

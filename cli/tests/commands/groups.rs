@@ -140,7 +140,8 @@ fn any_text_names_a_group_and_stays_text() {
     let local = Local::start();
     local.ok(&["topic", "create", "orders"], b"");
     local.ok(&["produce", "orders"], b"0\n");
-    let (name, shown) = ("-$a/b *\x1b[2J\nforged", r"-$a/b *\x1b[2J\nforged");
+    let name = "-$a/b *\x1b[2J\nforged";
+    let shown = r"-$a/b *\x1b[2J\nforged";
     assert_eq!(text(&local, &["consume", "orders", &format!("--group={name}")]), "0\n");
     assert_eq!(json(&local, &["group", "list"])[0]["name"], name);
     let refused = local.run(&["consume", "orders", "--group=-$a 'b'", "--from", "-1"], b"");

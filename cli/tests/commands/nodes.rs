@@ -42,7 +42,8 @@ fn a_node_that_goes_on_leading_and_one_that_is_not_there_are_told() {
 fn tasks_are_followed_until_nothing_is_left_to_do() {
     let local = Local::start();
     let output = local.run(&["cluster", "rebalance"], b"");
-    let (stdout, stderr) = (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap());
+    let stdout = String::from_utf8(output.stdout).unwrap();
+    let stderr = String::from_utf8(output.stderr).unwrap();
     assert_eq!(stdout, "moved 1 replica\n");
     assert_eq!(stderr, "1 replica moving, 0 done, 1.0 MiB of 4.0 MiB\n", "a line, as there is no terminal");
     let text = |arguments: &[&str]| String::from_utf8(local.run(arguments, b"").stdout).unwrap();

@@ -160,7 +160,8 @@ fn a_group_whose_unread_records_are_all_deleted_is_told() {
 fn a_pipe_that_gives_up_names_the_lasting_fault() {
     let local = start("1", "k:a");
     let script = local.dir().join("command");
-    let (program, dir) = (crate::support::program().display(), local.dir());
+    let program = crate::support::program().display();
+    let dir = local.dir();
     std::fs::write(&script, format!("cat; '{program}' local kill 1 --dir '{}' >&2", dir.display())).unwrap();
     let line = format!("pipe in out --group app --follow --timeout 2s -- sh {}", script.display());
     let output = local.spawn(&line).wait_with_output().unwrap();
@@ -182,8 +183,11 @@ fn a_command_per_record_keeps_keys_while_pipes_commands_and_nodes_are_killed() {
 /// `QUORATE_PIPE_KILLS` selects a longer run, and is its seed.
 fn pipe_while_killing(mode: &str, records_per_kill: u64) {
     let kills: u64 = std::env::var("QUORATE_PIPE_KILLS").map_or(3, |kills| kills.parse().unwrap());
-    let (local, mut random, mut sent) = (start("3", "0:0"), StdRng::seed_from_u64(kills), 1);
-    let (script, order) = (local.dir().join("command"), local.dir().join("die"));
+    let local = start("3", "0:0");
+    let mut random = StdRng::seed_from_u64(kills);
+    let mut sent = 1;
+    let script = local.dir().join("command");
+    let order = local.dir().join("die");
     std::fs::write(&script, format!("cat; if rm '{}' 2>/dev/null; then kill -9 $$; fi", order.display())).unwrap();
     let pipe = |follow| {
         format!(
@@ -194,7 +198,8 @@ fn pipe_while_killing(mode: &str, records_per_kill: u64) {
     let mut pipes = [(); 2].map(|()| local.spawn(&pipe(" --follow")));
     let written = || text(&local, "consume out --uncommitted --timeout 60s").len();
     for kill in 0..kills {
-        let (before, deadline) = (written(), Instant::now() + Duration::from_secs(120));
+        let before = written();
+        let deadline = Instant::now() + Duration::from_secs(120);
         std::fs::write(&order, "").unwrap();
         let records: String =
             (sent..sent + records_per_kill).map(|number| format!("{}:{number}\n", number % 7)).collect();

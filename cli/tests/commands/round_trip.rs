@@ -99,7 +99,8 @@ fn bench_latency_keeps_a_rate_or_one_record_on_its_way() {
     );
     let report = measure("latency", &["--one-at-a-time", "--warm-up", "0s"]);
     assert_eq!(report["workload"], "one-at-a-time");
-    let (messages, seconds) = (report["messages"].as_u64().unwrap(), report["seconds"].as_f64().unwrap());
+    let messages = report["messages"].as_u64().unwrap();
+    let seconds = report["seconds"].as_f64().unwrap();
     assert!(messages > 0 && (0.5..5.0).contains(&seconds), "{report}");
     let busy_ms = report["ack_ms"]["p50"].as_f64().unwrap() * messages as f64;
     assert!(busy_ms <= 2.5 * seconds * 1000.0, "one record at a time: {report}");

@@ -38,7 +38,8 @@ fn what_a_node_says_stays_within_its_place() {
 fn programs_get_what_a_node_said() {
     let local = local();
     let printed = local.run(&["cluster", "health", "--output", "json"], b"");
-    let (result, failure) = (String::from_utf8(printed.stdout).unwrap(), String::from_utf8(printed.stderr).unwrap());
+    let result = String::from_utf8(printed.stdout).unwrap();
+    let failure = String::from_utf8(printed.stderr).unwrap();
     let health: serde_json::Value = serde_json::from_str(&result).unwrap();
     assert_eq!(health["conditions"][0]["message"], SAYS);
     assert!(serde_json::from_str::<serde_json::Value>(&failure).unwrap()["error"]["message"].is_string());

@@ -179,7 +179,9 @@ impl Claim {
 
     /// Transfers the claim to another origin. Returns false if that origin would exceed its share.
     pub fn hand_to(&mut self, origin: Origin) -> bool {
-        let (from, units, mut is_handed) = (self.of.origin, self.units, false);
+        let from = self.of.origin;
+        let units = self.units;
+        let mut is_handed = false;
         self.of.budget.change(|state| is_handed = state.shares.hand(from, origin, units, Instant::now()));
         if is_handed {
             self.of.origin = origin;
@@ -233,7 +235,8 @@ mod tests {
     #[tokio::test]
     async fn a_claim_waits_for_its_turn_and_is_given_back_in_parts() {
         let budget = Budget::with_alone_max(100, 100);
-        let (one, other) = (budget.of(client(1)), budget.of(client(2)));
+        let one = budget.of(client(1));
+        let other = budget.of(client(2));
         let mut held = one.try_claim(100).unwrap();
         let mut waiting = Box::pin(other.claim(30));
         assert!(waiting.as_mut().now_or_never().is_none());
@@ -252,7 +255,8 @@ mod tests {
     async fn a_canceled_claim_does_not_block_others() {
         let budget = Budget::with_alone_max(100, 100);
         let held = budget.of(client(1)).try_claim(50).unwrap();
-        let (large, small) = (budget.of(client(2)), budget.of(client(3)));
+        let large = budget.of(client(2));
+        let small = budget.of(client(3));
         let mut first = Box::pin(large.claim(1_000));
         let mut second = Box::pin(small.claim(10));
         assert!(first.as_mut().now_or_never().is_none() && second.as_mut().now_or_never().is_none());

@@ -241,7 +241,8 @@ mod tests {
 
     #[test]
     fn one_alone_leaves_something_for_another_and_then_gets_half() {
-        let (mut shares, mut now) = (Shares::new(TOTAL, ALONE_MAX), Instant::now());
+        let mut shares = Shares::new(TOTAL, ALONE_MAX);
+        let mut now = Instant::now();
         assert_eq!(take_all(&mut shares, 1, now), ALONE_MAX);
         assert_eq!(take_all(&mut shares, 2, now), TOTAL - ALONE_MAX, "immediately");
         // Released units go to the second origin until both hold the same amount.
@@ -259,7 +260,8 @@ mod tests {
 
     #[test]
     fn waiting_claims_get_their_turns_by_origin() {
-        let (mut shares, now) = (Shares::new(TOTAL, TOTAL), Instant::now());
+        let mut shares = Shares::new(TOTAL, TOTAL);
+        let now = Instant::now();
         assert!(shares.take(origin(9), TOTAL, || now));
         let greedy: Vec<_> = (0..50).map(|_| shares.wait(origin(1), 100, now)).collect();
         let modest = shares.wait(origin(2), 100, now);
@@ -275,7 +277,8 @@ mod tests {
 
     #[test]
     fn a_large_claim_is_not_overtaken_and_one_beyond_its_part_holds_up_nobody() {
-        let (mut shares, now) = (Shares::new(TOTAL, ALONE_MAX), Instant::now());
+        let mut shares = Shares::new(TOTAL, ALONE_MAX);
+        let now = Instant::now();
         assert!(shares.take(origin(1), 600, || now));
         let large = shares.wait(origin(2), 900, now);
         assert_eq!((shares.next(|| now), shares.take(origin(3), 10, || now)), (None, false));
@@ -291,8 +294,11 @@ mod tests {
     #[test]
     fn a_greedy_user_does_not_starve_another_at_the_same_address() {
         const SLOTS: usize = 10;
-        let (address, greedy, modest) = (origin(1), Origin::User(1), Origin::User(2));
-        let (mut shares, now) = (Shares::new(SLOTS, SLOTS), Instant::now());
+        let address = origin(1);
+        let greedy = Origin::User(1);
+        let modest = Origin::User(2);
+        let mut shares = Shares::new(SLOTS, SLOTS);
+        let now = Instant::now();
         // The user is known only after the connection has a slot.
         let enter = |shares: &mut Shares, user| {
             let is_in = shares.take(address, 1, || now);
@@ -315,7 +321,8 @@ mod tests {
 
     #[test]
     fn nothing_is_kept_of_those_who_are_gone() {
-        let (mut shares, mut now) = (Shares::new(TOTAL, ALONE_MAX), Instant::now());
+        let mut shares = Shares::new(TOTAL, ALONE_MAX);
+        let mut now = Instant::now();
         for number in 0..200 {
             now += FORGET_INTERVAL;
             let waiter = shares.wait(origin(number), TOTAL, now);

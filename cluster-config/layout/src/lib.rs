@@ -37,7 +37,8 @@ pub fn hex(bytes: &[u8]) -> String {
 pub fn assert_pinned(path: &str, lines: impl IntoIterator<Item = String>) {
     let found: BTreeSet<String> = lines.into_iter().collect();
     let pinned: BTreeSet<String> = fs::read_to_string(path).unwrap_or_default().lines().map(str::to_owned).collect();
-    let (lost, new) = (Vec::from_iter(pinned.difference(&found)), Vec::from_iter(found.difference(&pinned)));
+    let lost = Vec::from_iter(pinned.difference(&found));
+    let new = Vec::from_iter(found.difference(&pinned));
     assert!(
         lost.is_empty(),
         "{path}: a stored format has changed; see docs/internals/formats.md\npinned: {lost:#?}\nfound: {new:#?}"

@@ -29,10 +29,12 @@ struct Tracer {
 
 /// Generates values until each enum has had each variant. Returns the layout and the values.
 pub(crate) fn explore<T: DeserializeOwned>() -> (BTreeSet<String>, Vec<T>) {
-    let (mut tracer, mut values) = (Tracer::default(), Vec::new());
+    let mut tracer = Tracer::default();
+    let mut values = Vec::new();
     while values.is_empty() || tracer.enums.values().any(|(visits, variants)| visits < variants) {
         let enums = tracer.enums.clone();
-        (tracer.path, tracer.last_number) = (Path::new(), 0);
+        tracer.path = Path::new();
+        tracer.last_number = 0;
         match T::deserialize(&mut tracer) {
             Ok(value) => values.push(value),
             Err(error) => {
@@ -125,7 +127,8 @@ impl<'de> Deserializer<'de> for &mut Tracer {
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let mut elements = Elements { tracer: self, count: 2, types: Vec::new() };
-        let (value, types) = (visitor.visit_map(&mut elements)?, elements.types);
+        let value = visitor.visit_map(&mut elements)?;
+        let types = elements.types;
         self.typed(&format!("Map<{}>", types.join(", ")), value)
     }
 

@@ -100,7 +100,8 @@ impl NamePattern {
     /// # Errors
     /// A [`PatternError`] that says which rule `text` breaks.
     pub fn parse_group(text: &str) -> Result<Self, PatternError> {
-        let (mut name, mut rest) = (String::new(), text.chars());
+        let mut name = String::new();
+        let mut rest = text.chars();
         while let Some(character) = rest.next() {
             match character {
                 '*' if !rest.as_str().is_empty() => return Err(PatternError::Star { found: text.to_owned() }),

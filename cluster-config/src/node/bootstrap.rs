@@ -34,7 +34,8 @@ impl NodeConfig {
 
     /// Rejects combinations of settings in which one would have no effect.
     pub(super) fn validate_entry(&self) -> Result<(), NodeConfigError> {
-        let (secret, invitation) = (self.cluster_secret_file.is_some(), self.invitation_file.is_some());
+        let secret = self.cluster_secret_file.is_some();
+        let invitation = self.invitation_file.is_some();
         let for_seeds = "the secret is only for nodes that form a cluster; a joining node needs an invitation: \
              `quorate node invite`";
         let disputes = [
@@ -68,7 +69,8 @@ mod tests {
 
     fn config(listen: &str, peer_listen: &str) -> NodeConfig {
         let mut config = NodeConfig::new("data");
-        (config.listen, config.peer_listen) = (Address::parse(listen).unwrap(), Address::parse(peer_listen).unwrap());
+        config.listen = Address::parse(listen).unwrap();
+        config.peer_listen = Address::parse(peer_listen).unwrap();
         config
     }
 

@@ -82,7 +82,9 @@ pub enum ListenersError {
 pub(super) fn validate(config: &NodeConfig) -> Result<(), ListenersError> {
     let listeners = &config.listeners;
     if listeners.len() > LISTENERS_MAX {
-        let (found, min, max) = (format!("{} listeners", listeners.len()), "0".into(), LISTENERS_MAX.to_string());
+        let found = format!("{} listeners", listeners.len());
+        let min = "0".into();
+        let max = LISTENERS_MAX.to_string();
         return Err(OutOfBounds { key: "listeners", found, min, max }.into());
     }
     let mut names = BTreeSet::new();
@@ -96,7 +98,9 @@ pub(super) fn validate(config: &NodeConfig) -> Result<(), ListenersError> {
             return Err(ListenersError::Repeated(name.clone()));
         }
         if let Some((other, found)) = listened.iter().find(|(_, other)| other.collides(listen)) {
-            let (name, other, found) = (name.clone(), other.clone(), (*found).clone());
+            let name = name.clone();
+            let other = other.clone();
+            let found = (*found).clone();
             return Err(ListenersError::Collides { name, other, found });
         }
         let found = listener.advertised();
@@ -104,7 +108,9 @@ pub(super) fn validate(config: &NodeConfig) -> Result<(), ListenersError> {
             return Err(ListenersError::Unreachable { name: name.clone(), found: found.clone() });
         }
         if let Some((other, _)) = advertised.iter().find(|(_, other)| *other == found) {
-            let (name, other, found) = (name.clone(), other.clone(), found.clone());
+            let name = name.clone();
+            let other = other.clone();
+            let found = found.clone();
             return Err(ListenersError::AdvertisedAlike { name, other, found });
         }
         if stream.as_ref().is_some_and(|stream| stream.as_str() == SYSTEM_STREAM) {

@@ -66,7 +66,8 @@ mod tests {
 
     #[test]
     fn each_setting_has_its_bounds() {
-        let (minute, millisecond) = (Duration::from_secs(60), Duration::from_millis(1));
+        let minute = Duration::from_secs(60);
+        let millisecond = Duration::from_millis(1);
         assert_eq!(refused(100 * millisecond, minute), None);
         assert_eq!(refused(DAY, 365 * DAY), None);
         for interval in [Duration::ZERO, 99 * millisecond, DAY + millisecond, Duration::MAX] {

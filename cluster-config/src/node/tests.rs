@@ -51,7 +51,8 @@ fn an_empty_data_directory_is_refused() {
 fn the_listeners_must_not_share_a_port_of_one_host() {
     let collide = |listen: &str, peer_listen: &str| {
         after(|config| {
-            (config.listen, config.peer_listen) = (address(listen), address(peer_listen));
+            config.listen = address(listen);
+            config.peer_listen = address(peer_listen);
             config.advertise = Some(address("node1:1"));
             config.peer_advertise = Some(address("node1:2"));
         })

@@ -72,7 +72,9 @@ impl TopicOptions {
                  it, run `quorate topic alter {topic} --cleanup-policy {policy}`"
             )
         };
-        let (time, bytes, mut warnings) = (config.retention_time, config.retention_bytes, Vec::new());
+        let time = config.retention_time;
+        let bytes = config.retention_bytes;
+        let mut warnings = Vec::new();
         if !self.has_retention()
             && (is_given(RETENTION_MS) && time.is_some() || is_given(RETENTION_BYTES) && bytes.is_some())
         {

@@ -137,7 +137,8 @@ impl TopicOptions {
     /// # Errors
     /// If the options become too large, contradict each other, or do not suit `config`. Both must then be discarded.
     pub fn apply(&mut self, changes: &TopicOptionChanges, config: &mut TopicConfig) -> Result<(), TopicOptionError> {
-        let (was_protected, was_tiered) = (self.is_protected(), self.is_tiered());
+        let was_protected = self.is_protected();
+        let was_tiered = self.is_tiered();
         if changes.resets_others() {
             // Tools that know only Kafka's configs replace all of them at once.
             self.0.retain(|name, _| {
@@ -165,7 +166,8 @@ impl TopicOptions {
                 config.retention_bytes.take_if(|bytes| *bytes == limits::RETENTION_BYTES_DEFAULT);
             }
         }
-        let (majority, replicas) = (linked::majority(config), config.replication_factor);
+        let majority = linked::majority(config);
+        let replicas = config.replication_factor;
         match self.get(MIN_INSYNC_REPLICAS).and_then(|value| value.parse::<i64>().ok()) {
             Some(wanted) if wanted > majority.into() => {
                 Err(TopicOptionError::AboveMajority { wanted, majority, replicas })

@@ -36,7 +36,8 @@ impl TopicOptions {
                 options.compaction().map_or([Duration::MAX; 2], |policy| [policy.min_lag, policy.delete_retention]);
             (time, bytes, ages)
         };
-        let (now, before) = (limits(self, config), limits(before.0, before.1));
+        let now = limits(self, config);
+        let before = limits(before.0, before.1);
         let is_shorter = now.0 < before.0 || now.1 < before.1;
         let compacts_more = now.2[0] < before.2[0] || now.2[1] < before.2[1];
         is_shorter.then_some("shorten its retention").or(compacts_more.then_some("compact more of its records"))

@@ -6,7 +6,8 @@ use super::*;
 use crate::{TopicConfig, limits};
 
 fn applied(changes: &TopicOptionChanges) -> Result<(TopicConfig, TopicOptions), TopicOptionError> {
-    let (mut config, mut options) = (TopicConfig::default(), TopicOptions::default());
+    let mut config = TopicConfig::default();
+    let mut options = TopicOptions::default();
     options.apply(&changes.checked()?, &mut config)?;
     Ok((config, options))
 }

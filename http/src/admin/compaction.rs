@@ -69,7 +69,8 @@ pub(super) async fn compaction(
 ) -> Result<Line<TopicCompaction>, Problem> {
     Query::read(&uri, &[])?;
     let topic = topic.name()?;
-    let (mut partitions, mut unavailable) = (Vec::new(), Vec::new());
+    let mut partitions = Vec::new();
+    let mut unavailable = Vec::new();
     for (partition, info) in caller.client.compaction(&topic).await? {
         match info {
             Ok(info) => partitions.push(CompactionView::new(partition, &info)),

@@ -75,7 +75,8 @@ pub(super) async fn add(caller: Caller, uri: Uri, given: Fields<NewNode>) -> Res
         Address::parse(&address).map_err(|error| Problem::malformed(format!("peer_address: {error}")))?;
     let client = &caller.client;
     let id = client.add_node(&peer_address).await?;
-    let (info, tasks) = (client.cluster_info().await?, client.tasks().await?);
+    let info = client.cluster_info().await?;
+    let tasks = client.tasks().await?;
     let node = info.nodes.iter().find(|node| node.id == id);
     let is_up = node.is_some_and(|node| node.state == NodeState::Up);
     Ok(Line(AddedView {
@@ -116,7 +117,8 @@ pub(super) enum Removal {
 )]
 pub(super) async fn remove(caller: Caller, InPath(node): InPath<OfNode>, uri: Uri) -> Result<Response, Problem> {
     let query = Query::read(&uri, &["dead", "cancel"])?;
-    let (node, client) = (node.id(), &caller.client);
+    let node = node.id();
+    let client = &caller.client;
     let departure = match (query.flag("dead")?, query.flag("cancel")?) {
         (true, true) => return Err(Problem::malformed("dead and cancel are mutually exclusive: use only one of them")),
         (false, true) => None,
@@ -127,7 +129,8 @@ pub(super) async fn remove(caller: Caller, InPath(node): InPath<OfNode>, uri: Ur
     if departure.is_none() {
         return Ok(Line(Removal::Stopped(KeptView { node: node.0, kept: true })).into_response());
     }
-    let (info, tasks) = (client.cluster_info().await?, client.tasks().await?);
+    let info = client.cluster_info().await?;
+    let tasks = client.tasks().await?;
     let removed = info.nodes.iter().all(|info| info.id != node);
     Ok(Line(Removal::Decided(RemovedView { node: node.0, removed, left: tasks.moves.len() })).into_response())
 }

@@ -104,14 +104,16 @@ pub(super) async fn put(
     given: Fields<Reset>,
 ) -> Result<Line<ResetView>, Problem> {
     Query::read(&uri, &[])?;
-    let (group, client) = (group.name()?, &caller.client);
+    let group = group.name()?;
+    let client = &caller.client;
     let Reset { topic, partitions, to, by } = given.parsed()?;
     let (Some(topic), Some(to)) = (topic, to) else {
         return Err(Problem::malformed(
             "the fields topic and to are required, for example {\"topic\": \"orders\", \"to\": \"@-1h\"}",
         ));
     };
-    let (to, topic) = (to.position(SystemTime::now())?.by(by.as_deref())?, client.topic(&query::topic(&topic)?).await?);
+    let to = to.position(SystemTime::now())?.by(by.as_deref())?;
+    let topic = client.topic(&query::topic(&topic)?).await?;
     let partitions = partitions.unwrap_or_else(|| (0..topic.config.partitions).collect());
     let offsets = offsets(&caller, &topic, partitions, to).await?;
     let committed = committed_offsets(client, &group).await?;
@@ -139,7 +141,8 @@ pub(super) async fn delete(
     InPath(group): InPath<OfGroup>,
     uri: Uri,
 ) -> Result<Line<OffsetsDeletedView>, Problem> {
-    let (group, query) = (group.name()?, Query::read(&uri, &["topic"])?);
+    let group = group.name()?;
+    let query = Query::read(&uri, &["topic"])?;
     let topic =
         query::topic(query.text("topic")?.ok_or_else(|| Problem::malformed("the topic is missing: add ?topic=NAME"))?)?;
     let partitions = caller.client.delete_offsets(&group, &topic).await?;

@@ -55,7 +55,9 @@ pub(super) async fn trim(
     given: Fields<Trim>,
 ) -> Result<Line<TrimmedView>, Problem> {
     Query::read(&uri, &[])?;
-    let (topic, partition, client) = (of.name()?, of.partition, &caller.client);
+    let topic = of.name()?;
+    let partition = of.partition;
+    let client = &caller.client;
     let missing = || {
         Problem::malformed(
             "the field before is missing: specify the first record to keep, as in {\"before\": 5000} or {\"before\": \"@-7d\"}",
@@ -73,7 +75,8 @@ pub(super) async fn trim(
     let ends =
         records::resolve(&caller.read_bytes, client, &info, &[partition], Position::Last, Isolation::Uncommitted)
             .await?;
-    let (before, end) = (found.get(partition).unwrap_or_default(), ends.get(partition).unwrap_or_default());
+    let before = found.get(partition).unwrap_or_default();
+    let end = ends.get(partition).unwrap_or_default();
     if before > end {
         return Err(Problem::malformed(format!(
             "offset {before} is beyond the end of partition {partition} of topic {topic}: use an offset up to {end}"
@@ -143,7 +146,9 @@ pub(super) async fn recover(
     given: Fields<Recovery>,
 ) -> Result<Line<RecoveryPlanView>, Problem> {
     Query::read(&uri, &[])?;
-    let (topic, partition, client) = (of.name()?, of.partition, &caller.client);
+    let topic = of.name()?;
+    let partition = of.partition;
+    let client = &caller.client;
     let Recovery { accept_data_loss, from } = given.parsed()?;
     if !accept_data_loss {
         return Err(Problem::malformed(format!(

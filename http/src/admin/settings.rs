@@ -167,7 +167,8 @@ mod tests {
     fn a_topic_that_exists_need_only_agree_with_what_is_given() {
         let config = TopicConfig { partitions: 4, ..TopicConfig::default() };
         let name = TopicName::parse("orders").unwrap();
-        let (recoveries, partitions) = (Vec::new(), Vec::new());
+        let recoveries = Vec::new();
+        let partitions = Vec::new();
         let topic = TopicInfo { id: TopicId(1), name, config, created_at: 1, recoveries, partitions };
         assert_eq!(agree(&given(""), &topic), Ok(()));
         assert_eq!(agree(&given(r#"{"partitions": 4, "retention_time": "168h"}"#), &topic), Ok(()));

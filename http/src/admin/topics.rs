@@ -135,7 +135,8 @@ pub(super) async fn put(
         Err(error) => return Err(error.into()),
     }
     let nodes = client.cluster_info().await?.nodes.iter().filter(|node| node.leaving.is_none()).count();
-    let (mut config, mut options) = (settings::new(&given, nodes)?, TopicOptions::default());
+    let mut config = settings::new(&given, nodes)?;
+    let mut options = TopicOptions::default();
     let changes = changes.clone().with_chosen_limits(&config, has("retention_time"), has("retention_bytes"));
     options.apply(&changes, &mut config).map_err(|error| Problem::malformed(error.to_string()))?;
     match client.create_topic_with_options(&name, config, changes).await {

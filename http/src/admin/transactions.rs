@@ -26,7 +26,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 )]
 pub(super) async fn list(caller: Caller, uri: Uri) -> Result<Line<Vec<TransactionView>>, Problem> {
     Query::read(&uri, &[])?;
-    let (open, now) = (caller.client.unfinished_transactions().await?, UNIX_EPOCH.elapsed().unwrap_or_default());
+    let open = caller.client.unfinished_transactions().await?;
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
     Ok(Line(open.iter().map(|info| TransactionView::new(info, milliseconds(now).cast_signed())).collect()))
 }
 

@@ -24,8 +24,8 @@ pub(super) fn routes() -> Router<Shared> {
 /// The page is not refreshed, because listing the points costs requests to the store.
 async fn show(caller: Caller) -> Response {
     let page = async {
-        let (status, is_admin) =
-            (caller.client.archive(ArchiveRequest::Status).await?, Rights::of(&caller).await?.is_admin());
+        let status = caller.client.archive(ArchiveRequest::Status).await?;
+        let is_admin = Rights::of(&caller).await?.is_admin();
         let has_points = status.schedule.or(status.former_schedule).is_some();
         let periods = if has_points && is_admin { Some(caller.client.restore_periods(None).await) } else { None };
         let content = html! {

@@ -32,7 +32,8 @@ pub(super) struct Series<'a> {
 /// A chart with one or two lines from `from` until now.
 pub(super) fn chart(title: &str, from: &str, series: &[Series<'_>], unit: Unit) -> Markup {
     let greatest = series.iter().flat_map(|series| series.values).flatten().copied().fold(0.0, f64::max);
-    let (top, show) = (unit.top(greatest), |value| unit.show(value));
+    let top = unit.top(greatest);
+    let show = |value| unit.show(value);
     html! {
         figure.chart {
             figcaption {

@@ -207,7 +207,8 @@ fn danger(
     action: String,
 ) -> Danger {
     let missing: Vec<String> = outlook.missing.iter().map(|missing| missing.node.to_string()).collect();
-    let (missing, end) = (missing.join(", "), survivor.log_end_offset);
+    let missing = missing.join(", ");
+    let end = survivor.log_end_offset;
     Danger {
         action,
         consequences: html! {

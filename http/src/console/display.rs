@@ -35,7 +35,8 @@ pub(super) fn size(bytes: u64) -> String {
     if bytes < 1_024 {
         return format!("{bytes} B");
     }
-    let (mut size, mut unit) = (bytes as f64 / 1_024.0, 0);
+    let mut size = bytes as f64 / 1_024.0;
+    let mut unit = 0;
     // A size that would round to 1,024 uses the next unit.
     while size >= 1_023.5 && unit + 1 < UNITS.len() {
         size /= 1_024.0;
@@ -57,11 +58,13 @@ pub(super) fn rate(per_second: f64) -> String {
 /// A length of time, roughly: `48 s`, `3 min`, `2 h 5 min`, `12 days`
 pub(super) fn lasting(duration: Duration) -> String {
     let seconds = duration.as_secs();
-    let (minutes, hours, days) = (seconds / 60, seconds / 3_600, seconds / 86_400);
+    let minutes = seconds / 60;
+    let hours = seconds / 3_600;
+    let days = seconds / 86_400;
     match seconds {
         0..60 => format!("{seconds} s"),
         60..3_600 => format!("{minutes} min"),
-        3_600..86_400 if minutes % 60 == 0 => format!("{hours} h"),
+        3_600..86_400 if minutes.is_multiple_of(60) => format!("{hours} h"),
         3_600..86_400 => format!("{hours} h {} min", minutes % 60),
         _ => count(days, "day"),
     }
@@ -87,7 +90,10 @@ fn when_seen_at(ms: i64, now_ms: i64) -> Markup {
     let Ok(time) = OffsetDateTime::from_unix_timestamp_nanos(i128::from(ms) * 1_000_000) else {
         return html! { (ms) " ms" };
     };
-    let (date, hour, minute, second) = (time.date(), time.hour(), time.minute(), time.second());
+    let date = time.date();
+    let hour = time.hour();
+    let minute = time.minute();
+    let second = time.second();
     let clock = format!("{hour:02}:{minute:02}:{second:02}.{:03}", time.millisecond());
     let away = Duration::from_millis(ms.abs_diff(now_ms));
     html! {

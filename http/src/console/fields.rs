@@ -51,7 +51,8 @@ impl FromRequest<Shared> for Fields {
     type Rejection = Problem;
 
     async fn from_request(mut request: Request, shared: &Shared) -> Result<Self, Problem> {
-        let (path, is_posted) = (request.uri().path().to_owned(), request.method() == Method::POST);
+        let path = request.uri().path().to_owned();
+        let is_posted = request.method() == Method::POST;
         let too_large = || Problem::too_large("the form is too large: no changes were made");
         let mut claim = None;
         if is_posted {

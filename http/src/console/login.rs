@@ -40,7 +40,8 @@ async fn show(caller: Caller, fields: Fields) -> Response {
 }
 
 async fn log_in(State(shared): State<Shared>, caller: Caller, fields: Fields) -> Response {
-    let (name, to) = (fields.get("name"), own_page(fields.get("to")));
+    let name = fields.get("name");
+    let to = own_page(fields.get("to"));
     let refuse = |status, why: &str| {
         let content = html! { p.problem role="alert" { (text(why)) } (form_for(&caller, to, name)) };
         let mut page = layout::page(&caller, Section::Overview, "Log in", content);

@@ -32,7 +32,8 @@ async fn show(State(shared): State<Shared>, caller: Caller) -> Response {
 }
 
 async fn content(shared: &Shared, caller: &Caller) -> Result<Markup, Problem> {
-    let (rights, tasks) = (Rights::of(caller).await?, caller.client.tasks().await?);
+    let rights = Rights::of(caller).await?;
+    let tasks = caller.client.tasks().await?;
     Ok(html! {
         div #moves data-live {
             div.verdict { (why(&tasks)) }

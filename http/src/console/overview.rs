@@ -116,7 +116,8 @@ fn verdict(info: &ClusterInfo, conditions: Vec<Condition>, since: &[Option<i64>]
 
 fn charts(rates: &[Option<Rate>]) -> Markup {
     let values = |of: fn(Rate) -> f64| rates.iter().map(|rate| rate.map(of)).collect::<Vec<_>>();
-    let (records, bytes) = (values(|rate| rate.records), values(|rate| rate.bytes));
+    let records = values(|rate| rate.records);
+    let bytes = values(|rate| rate.bytes);
     let from = "15 min ago";
     html! {
         (chart("Records written per second", from, &[Series { name: "records/s", values: &records }], Unit::Count))

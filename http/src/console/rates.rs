@@ -64,7 +64,8 @@ impl Rates {
     /// Records a sample. Internal topics are ignored. Partitions that have not changed may be omitted.
     pub(super) fn take(&mut self, now: Instant, topics: &[TopicInfo]) {
         let begin = *self.begin.get_or_insert(now);
-        let (from, until) = (self.until, now.saturating_duration_since(begin).as_secs_f64());
+        let from = self.until;
+        let until = now.saturating_duration_since(begin).as_secs_f64();
         let seconds = until - from;
         let mut filled = HashMap::with_capacity(topics.len());
         let mut written = Vec::new();
@@ -82,7 +83,8 @@ impl Rates {
             filled.insert(topic.id, known);
             written.push((topic.id, rate));
         }
-        (self.filled, self.until) = (filled, until);
+        self.filled = filled;
+        self.until = until;
         if seconds > 0.0 {
             self.remember(from, until, written);
         }
@@ -140,14 +142,16 @@ impl Rates {
         let begin = end - WINDOW.as_secs_f64();
         let mut sums = [(Rate::default(), 0.0); VALUES];
         for sample in &self.samples {
-            let (rate, first) = (of(sample), ((sample.from - begin) / VALUE_SECONDS).max(0.0) as usize);
+            let rate = of(sample);
+            let first = ((sample.from - begin) / VALUE_SECONDS).max(0.0) as usize;
             for (at, (sum, seconds)) in sums.iter_mut().enumerate().skip(first) {
                 let start = begin + at as f64 * VALUE_SECONDS;
                 let common = sample.until.min(start + VALUE_SECONDS) - sample.from.max(start);
                 if common <= 0.0 {
                     break;
                 }
-                (*sum, *seconds) = (sum.and(rate.times(common)), *seconds + common);
+                *sum = sum.and(rate.times(common));
+                *seconds += common;
             }
         }
         sums.iter().map(|(sum, seconds)| (*seconds > 0.0).then(|| sum.per(*seconds))).collect()
@@ -156,10 +160,12 @@ impl Rates {
 
 impl Filled {
     fn of(partition: &PartitionInfo) -> Self {
-        let (mut bytes, mut start) = (0, 0);
+        let mut bytes = 0;
+        let mut start = 0;
         for replica in partition.replicas.iter().filter(|replica| replica.log_bytes > 0) {
             if replica.log_bytes > bytes {
-                (bytes, start) = (replica.log_bytes, replica.log_start_offset);
+                bytes = replica.log_bytes;
+                start = replica.log_start_offset;
             }
         }
         let end = partition.high_watermark;
@@ -229,10 +235,12 @@ mod tests {
 
     #[test]
     fn what_grows_was_written() {
-        let (mut rates, begin) = (Rates::default(), Instant::now());
+        let mut rates = Rates::default();
+        let begin = Instant::now();
         for second in 0..=60 {
             let now = begin + Duration::from_secs(second);
-            let (orders, own) = (topic(1, "orders", second * 50, 0, second * 5_000), TopicName::consumer_groups());
+            let orders = topic(1, "orders", second * 50, 0, second * 5_000);
+            let own = TopicName::consumer_groups();
             rates.take(now, &[orders, topic(2, "idle", 7, 0, 700), topic(3, &own.to_string(), second * 9, 0, second)]);
         }
         let fifty = Rate { records: 50.0, bytes: 5_000.0 };
@@ -249,7 +257,8 @@ mod tests {
 
     #[test]
     fn deleted_records_are_no_loss_of_speed() {
-        let (mut rates, begin) = (Rates::default(), Instant::now());
+        let mut rates = Rates::default();
+        let begin = Instant::now();
         rates.take(begin, &[topic(1, "orders", 1_000, 0, 100_000)]);
         rates.take(begin + Duration::from_secs(1), &[topic(1, "orders", 1_100, 900, 20_000)]);
         assert_eq!(rates.of(TopicId(1)), Rate { records: 100.0, bytes: 10_000.0 });
@@ -269,7 +278,8 @@ mod tests {
 
     #[test]
     fn a_new_leader_has_written_nothing() {
-        let (mut rates, begin) = (Rates::default(), Instant::now());
+        let mut rates = Rates::default();
+        let begin = Instant::now();
         let mut leaderless = topic(1, "orders", 0, 0, 100_000);
         leaderless.partitions[0].replicas[0].role = ReplicaRole::Follower;
         let looks = [
@@ -286,7 +296,8 @@ mod tests {
 
     #[test]
     fn only_the_last_minutes_are_kept() {
-        let (mut rates, begin) = (Rates::default(), Instant::now());
+        let mut rates = Rates::default();
+        let begin = Instant::now();
         let topics = |end: u64| (1..=200).map(|id| topic(id, &format!("t{id}"), end * id, 0, 0)).collect::<Vec<_>>();
         for look in 0..600 {
             rates.take(begin + Duration::from_secs(2 * look), &topics(look));

@@ -35,8 +35,8 @@ async fn content(client: &Client) -> Result<Markup, Problem> {
     let mut open = client.unfinished_transactions().await?;
     open.sort_by_key(|info| info.started_at_ms);
     let topics = if open.is_empty() { Vec::new() } else { client.topics().await? };
-    let (names, deadline): (&BTreeMap<_, _>, _) =
-        (&topics.into_iter().map(|topic| (topic.id, topic.name)).collect(), Instant::now() + TIMEOUT);
+    let names: &BTreeMap<_, _> = &topics.into_iter().map(|topic| (topic.id, topic.name)).collect();
+    let deadline = Instant::now() + TIMEOUT;
     let asked = open.iter().take(SHOWN_MAX).map(|info| async move {
         let mut info = timeout_at(deadline, client.describe_transaction(info.id.as_str())).await.ok()?.ok()??;
         info.participants.truncate(SHOWN_MAX);

@@ -130,14 +130,16 @@ async fn look(watch: Weak<Watch>, host: Arc<dyn Host>) {
         let Some(watch) = watch.upgrade() else { return };
         match seen {
             Ok(Sight { info, topics, conditions, moves, .. }) => {
-                let (mut history, now_ms) = (watch.history.write(), now_ms());
+                let mut history = watch.history.write();
+                let now_ms = now_ms();
                 history.rates.take(looked, &topics);
                 history.troubles.take(now_ms, troubles(&info, &conditions).map(|trouble| (trouble, 0)));
                 history.moves.take(now_ms, moves.iter().map(|of| (key(of), of.bytes_done)));
             }
             Err(error) => tracing::debug!(%error, "the console failed to sample the cluster state"),
         }
-        let (pause, hurry) = (watch.pause().saturating_sub(looked.elapsed()), watch.hurry.clone());
+        let pause = watch.pause().saturating_sub(looked.elapsed());
+        let hurry = watch.hurry.clone();
         // Allow the watch to be dropped during the wait.
         drop(watch);
         _ = timeout(pause, hurry.notified()).await;

@@ -92,7 +92,8 @@ pub(super) async fn append(
     body: Body,
 ) -> Result<Response, Problem> {
     // Reject unauthorized requests before the body uses any memory.
-    let (topic, mut tags) = (caller.client.topic(&query::topic(&topic)?).await?, Tags::default());
+    let topic = caller.client.topic(&query::topic(&topic)?).await?;
+    let mut tags = Tags::default();
     if ExpectedEnd::is_requested(&headers) {
         let of_key = Query::only(&uri, "key").bytes("key").map(|key| partition_of_key(key, topic.config.partitions));
         let partition = Query::only(&uri, "partition").parsed("partition", "").ok().flatten().or(of_key);

@@ -64,11 +64,13 @@ pub(crate) async fn receive(
     too_large: impl Fn() -> Problem,
 ) -> Result<Received, Problem> {
     let announced = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
-    let (began, mut chunks) = (Instant::now(), body.into_data_stream());
+    let began = Instant::now();
+    let mut chunks = body.into_data_stream();
     if announced.is_some_and(|length| length > bytes_max) {
         return Err(too_large());
     }
-    let (mut first, mut joined) = (Bytes::new(), BytesMut::new());
+    let mut first = Bytes::new();
+    let mut joined = BytesMut::new();
     let mut whole = Received::default();
     if let Some(length) = announced {
         whole.reserve(budget, length, 0).await?;

@@ -60,7 +60,8 @@ pub(super) async fn distribute(
     records: Vec<Parsed>,
 ) -> Result<Vec<Part>, Problem> {
     let client = &caller.client;
-    let (topic, count) = (&found.name, found.config.partitions);
+    let topic = &found.name;
+    let count = found.config.partitions;
     let is_free = |record: &Parsed| record.partition.is_none() && record.record.key.is_none();
     if options.partition.is_some() || records.iter().all(is_free) {
         let records = records.into_iter().map(|parsed| parsed.record).collect();
@@ -113,7 +114,9 @@ pub(super) async fn distribute(
         _turn = Some(caller.appends.claim(appends.len()).await?);
     }
     let sent = appends.into_iter().map(async |(index, append)| (index, send(client, topic, Some(index), append).await));
-    let (mut appended, mut failed, mut partitions) = (Vec::new(), None, Partitions::default());
+    let mut appended = Vec::new();
+    let mut failed = None;
+    let mut partitions = Partitions::default();
     let mut results: Vec<_> =
         stream::iter(Vec::from_iter(sent)).buffer_unordered(APPENDS_PER_REQUEST_MAX).collect().await;
     results.sort_unstable_by_key(|(index, _)| *index);
@@ -164,7 +167,8 @@ fn partly(mut problem: Problem, partitions: Partitions, has_key: bool) -> Proble
     } else {
         problem.detail = there;
     }
-    (problem.outcome, problem.partitions) = (Effect::Unknown, Some(Box::new(partitions)));
+    problem.outcome = Effect::Unknown;
+    problem.partitions = Some(Box::new(partitions));
     problem
 }
 
@@ -176,7 +180,8 @@ pub(super) async fn append_to(
     partition: Option<PartitionIndex>,
     mut records: Vec<Record>,
 ) -> Result<Part, Problem> {
-    let (condition, mut found) = (&options.expected_end, None);
+    let condition = &options.expected_end;
+    let mut found = None;
     let may_retry = condition.is_ambiguous();
     for _ in 0..ATTEMPTS_MAX {
         let records = if may_retry { records.clone() } else { std::mem::take(&mut records) };

@@ -40,7 +40,9 @@ pub(super) struct Encoder {
 
 impl Encoder {
     pub(super) fn new(topic: String, partition: PartitionIndex, text_bytes_max: usize, line_count_max: usize) -> Self {
-        let (offsets, text, ends) = (Vec::new(), Vec::new(), Vec::new());
+        let offsets = Vec::new();
+        let text = Vec::new();
+        let ends = Vec::new();
         Self { topic, partition, text_bytes_max, line_count_max, offsets, text, ends, large: None }
     }
 
@@ -152,7 +154,8 @@ impl Lines {
     /// Returns lines that hold no memory reservation.
     #[cfg(test)]
     pub(super) fn of(partition: PartitionIndex, offsets: &[u64], records: &[Record]) -> Self {
-        let (mut text, mut ends) = (Vec::new(), Vec::new());
+        let mut text = Vec::new();
+        let mut ends = Vec::new();
         for (offset, record) in offsets.iter().copied().zip(records) {
             let view = RecordView { topic: "orders", partition, offset, record };
             let line = serde_json::to_string(&view).unwrap_or_default() + "\n";
@@ -216,7 +219,8 @@ impl Lines {
 
     /// Splits encoded lines into parts of at least `part_bytes`, except for the last one.
     pub(super) fn split(&self, part_bytes: usize) -> Vec<Self> {
-        let (mut parts, mut index) = (Vec::new(), 0);
+        let mut parts = Vec::new();
+        let mut index = 0;
         while index < self.ends.len() {
             let count = self.ends[index..].partition_point(|end| *end < self.start(index) + part_bytes) + 1;
             parts.push(self.part(self.offset(index), count));

@@ -68,7 +68,8 @@ pub(super) fn offsets(headers: &HeaderMap, name: &HeaderName) -> Result<Option<V
     if lines.is_empty() || list.trim() == "*" {
         return Ok(None);
     }
-    let (mut rest, mut offsets) = (list.as_str(), Vec::new());
+    let mut rest = list.as_str();
+    let mut offsets = Vec::new();
     loop {
         rest = rest.trim_start_matches([' ', '\t', ',']);
         if rest.is_empty() {

@@ -77,7 +77,8 @@ impl Memory {
             self.denied = Some(total);
             return false;
         }
-        (self.decoding, self.kept) = (decoding, kept);
+        self.decoding = decoding;
+        self.kept = kept;
         true
     }
 
@@ -93,7 +94,8 @@ impl Memory {
 
     /// Extends the reservation of the current record, which the sink keeps.
     pub(crate) fn keep_record(&mut self) {
-        (self.decoding, self.kept) = (self.decoding - self.record, self.kept + self.record);
+        self.decoding -= self.record;
+        self.kept += self.record;
     }
 }
 
@@ -131,7 +133,9 @@ pub(super) async fn decode<S: Sink>(
         let mut reader = RecordReader::new(batches, from, DecodeLimits::of_readers())
             .record_size_max(DECODED_RECORD_BYTES_MAX)
             .copied_size_min(S::KEPT_RECORD_BYTES_MIN);
-        let (mut count, mut undecodable, mut added) = (0, None, Added::More);
+        let mut count = 0;
+        let mut undecodable = None;
+        let mut added = Added::More;
         while is_covered && added == Added::More {
             match reader.read(|bytes| memory.reserve(bytes, memory.kept)) {
                 ReadStep::Record { offset, record, memory_size } => {
@@ -225,7 +229,8 @@ impl Fetch<'_> {
                 None => reading.await,
             };
             let (raw, end_offset) = read.map_err(FetchError::Client)?;
-            let (bytes, next_offset) = (raw.batches.len(), raw.next_offset);
+            let bytes = raw.batches.len();
+            let next_offset = raw.next_offset;
             let decoded = decode(budget, claim, raw.batches, from, sink).await.map_err(FetchError::Problem)?;
             match decoded {
                 Decoded { count: 0, undecodable: Some(found), .. } => {

@@ -155,7 +155,8 @@ pub(super) async fn respond(
         return search::respond(&shared, &caller, &info, key.as_ref(), (&parts.uri, &query)).await;
     }
     let only = key.as_ref().map(|key| partition_of_key(key, info.config.partitions)).or(options.partition);
-    let (partitions, isolation) = (position::partitions(&info, only)?, options.isolation);
+    let partitions = position::partitions(&info, only)?;
+    let isolation = options.isolation;
     let cursor =
         position::resolve(&caller.read_bytes, &caller.client, &info, &partitions, options.from, isolation).await?;
     let has_end = !is_socket && !is_events && !options.follow;

@@ -76,7 +76,8 @@ pub(super) fn entity_tag(offset: Option<u64>) -> Option<[(HeaderName, String); 1
     )
 )]
 pub(super) async fn value(caller: Caller, uri: Uri) -> Result<Response, Problem> {
-    let ((topic, key), client) = (topic_and_key(&uri)?, &caller.client);
+    let (topic, key) = topic_and_key(&uri)?;
+    let client = &caller.client;
     Query::read(&uri, &[])?;
     let topic = client.topic(&topic).await?;
     Ok((searched_partition(client, &topic, &key).await?, last_value(&caller, &topic, key).await).into_response())
@@ -99,8 +100,9 @@ pub(crate) async fn last_record(
     key: &Bytes,
 ) -> Result<Option<(u64, Record, ReadersClaim)>, Problem> {
     let client = &caller.client;
-    let (budget, partition, isolation) =
-        (&caller.read_bytes, partition_of_key(key, topic.config.partitions), Isolation::Committed);
+    let budget = &caller.read_bytes;
+    let partition = partition_of_key(key, topic.config.partitions);
+    let isolation = Isolation::Committed;
     let fetch = Fetch { budget, client, topic, partition, from: 0, isolation, key: Some(key), bytes: 1, timeout: None };
     let failed = |error| match error {
         FetchError::Unreadable(found) => Problem::new(

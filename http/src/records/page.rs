@@ -56,7 +56,9 @@ pub(super) async fn gather(
     let within = caller.host.extended(outage::PARTITION_TIMEOUT);
     // One busy partition must not starve the others.
     let share = limit.div_ceil(next.len().max(1));
-    let (mut parts, mut records, mut text) = (Vec::new(), limit, TEXT_BYTES_MAX);
+    let mut parts = Vec::new();
+    let mut records = limit;
+    let mut text = TEXT_BYTES_MAX;
     let mut partitions: VecDeque<_> = next.partitions().collect();
     // A response may fill up before the last partition is read, so rotate the starting partition.
     partitions.rotate_left((next.sum() % next.len().max(1) as u64) as usize);
@@ -125,7 +127,8 @@ pub(super) async fn gather(
             Err(problem) => return Err(problem),
         };
         next.set(partition, lines.next_offset());
-        (records, text) = (records - lines.len(), text.saturating_sub(lines.size()));
+        records -= lines.len();
+        text = text.saturating_sub(lines.size());
         if lines.next_offset() < end {
             partitions.push_back(partition);
         }

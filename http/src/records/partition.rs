@@ -48,7 +48,8 @@ pub(super) async fn offsets(
     caller: Caller,
     InPath((topic, partition)): InPath<(String, String)>,
 ) -> Result<Response, Problem> {
-    let (topic, partition) = (query::topic(&topic)?, number::<PartitionIndex>(&partition, "partition")?);
+    let topic = query::topic(&topic)?;
+    let partition = number::<PartitionIndex>(&partition, "partition")?;
     let start = caller.client.offset(&topic, partition, OffsetQuery::First).await?;
     let tags =
         super::tags::Tags::of_partition(&caller.client, &caller.client.topic(&topic).await?, Some(partition)).await?;
@@ -87,7 +88,8 @@ pub(super) async fn value(
     uri: Uri,
 ) -> Result<Response, Problem> {
     let isolation = Query::only(&uri, "uncommitted").isolation()?;
-    let (topic, partition) = (query::topic(&topic)?, number::<PartitionIndex>(&partition, "partition")?);
+    let topic = query::topic(&topic)?;
+    let partition = number::<PartitionIndex>(&partition, "partition")?;
     let offset = number::<u64>(&offset, "offset")?;
     let topic = caller.client.topic(&topic).await?;
     if partition >= topic.config.partitions {

@@ -119,7 +119,8 @@ pub(crate) async fn resolve(
             offsets_by(client, topic, partitions, (OffsetQuery::AtTime { ms }, by), isolation).await?
         }
     };
-    (cursor.topic, cursor.history) = (Some(topic.id), timeline.id());
+    cursor.topic = Some(topic.id);
+    cursor.history = timeline.id();
     Ok(cursor)
 }
 

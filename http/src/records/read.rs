@@ -73,7 +73,9 @@ fn out_of_range(partition: PartitionIndex, from: u64, to: u64) -> Problem {
 pub(crate) fn unreadable(found: &Unreadable, remedy: &str, link: String, next: Option<String>) -> Problem {
     let mut problem =
         Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "unreadable-records", found.error(remedy).to_string());
-    let (partition, from, to) = (found.partition.index, found.offsets.start, found.offsets.end);
+    let partition = found.partition.index;
+    let from = found.offsets.start;
+    let to = found.offsets.end;
     problem.unreadable = Some(Box::new(UnreadableRecords { partition, from, to, next, link }));
     problem
 }

@@ -85,8 +85,8 @@ pub(super) async fn scan(
             {
                 return Ok(Ok(page));
             }
-            let (selection, limits) =
-                (selection.clone(), (rows_max - page.rows, PAGE_BYTES_MAX - page.bytes, deadline));
+            let selection = selection.clone();
+            let limits = (rows_max - page.rows, PAGE_BYTES_MAX - page.bytes, deadline);
             let rows = Rows {
                 selection,
                 partition,
@@ -137,7 +137,8 @@ pub(super) async fn scan(
             }
             next.set(partition, reached);
             page.fields = fields;
-            (page.rows, page.bytes) = (page.rows + count, page.bytes + text.len());
+            page.rows += count;
+            page.bytes += text.len();
             page.not_json += not_json;
             text.shrink_to_fit();
             page.parts.extend((count > 0).then(|| fetched.decoded.claim.hold(text.into())));
@@ -200,7 +201,8 @@ impl Sink for Rows {
             }
             self.count += usize::from(format.write(row, &mut self.text).is_ok());
         }
-        (self.offsets.start, self.scanned) = (offset + 1, self.scanned + 1);
+        self.offsets.start = offset + 1;
+        self.scanned += 1;
         self.not_json += u64::from(found == Match::NotJson);
         let (count_max, bytes_max, deadline) = self.limits;
         // After a slow read, the page would otherwise advance by one record.

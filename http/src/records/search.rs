@@ -135,13 +135,14 @@ async fn search(
     let matches = scan(shared, fetch, selection, (&mut next, &ends), limit.unwrap_or(RECORDS_MAX)).await?;
     let matches = matches.map_err(|gap| gap.problem(next.clone(), |cursor| url(cursor, &found_before)))?;
     let left_in = |index: &u32| ends.get(*index)?.checked_sub(next.get(*index)?).filter(|left| *left > 0);
-    let (left, current) =
-        (partitions.iter().filter_map(left_in).sum(), partitions.iter().find(|index| left_in(index).is_some()));
+    let left = partitions.iter().filter_map(left_in).sum();
+    let current = partitions.iter().find(|index| left_in(index).is_some());
     // Retention may move the first offset of a partition before the scan gets there.
     let kept =
         partitions.iter().filter(|index| given.contains(index) || current.is_none_or(|current| *index <= current));
     let mut cursor: Cursor = kept.filter_map(|index| Some((*index, next.get(*index)?))).collect();
-    (cursor.topic, cursor.history) = (next.topic, next.history);
+    cursor.topic = next.topic;
+    cursor.history = next.history;
     let next_url = url(&cursor.to_string(), &matches.fields.progress());
     Ok(SearchPage { matches, left, next_url, cursor })
 }

@@ -187,7 +187,8 @@ fn handle_input(received: Option<Result<Message, Error>>, is_heard: &mut bool) -
 /// Sends a text message with one fragment per piece, because the socket copies each frame into a buffer that it keeps.
 /// Breaks like [`handle_input`], or if the client did not accept a fragment in time.
 async fn feed_line(socket: &mut WebSocket, line: Line<'_>, is_heard: &mut bool) -> ControlFlow<Option<End>> {
-    let (mut pieces, mut kind) = (line.peekable(), Data::Text);
+    let mut pieces = line.peekable();
+    let mut kind = Data::Text;
     while let Some(piece) = pieces.next() {
         // A large message can take longer than a client waits for a pong.
         if kind == Data::Continue

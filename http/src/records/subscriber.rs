@@ -213,7 +213,8 @@ impl Subscriber {
             }
         }
         self.behind = self.cursor.partitions().collect();
-        (self.feed, self.joined) = (Some(feed), Instant::now());
+        self.feed = Some(feed);
+        self.joined = Instant::now();
         Ok(())
     }
 
@@ -224,7 +225,8 @@ impl Subscriber {
             self.behind.pop_front();
             return Ok(None);
         }
-        let (client, next) = (self.client()?, self.cursor.get(partition).unwrap_or_default());
+        let client = self.client()?;
+        let next = self.cursor.get(partition).unwrap_or_default();
         let has_no_timeout = self.back.take() == Some(partition) || self.only.is_some();
         let within = self.shared.host.extended(outage::PARTITION_TIMEOUT);
         let Self { budget, topic, key, read_bytes, .. } = self;

@@ -46,7 +46,8 @@ const SMALL_TABLES_MAX: usize = 8;
     )
 )]
 pub(super) async fn table(caller: Caller, InPath(topic): InPath<String>, uri: Uri) -> Result<Response, Problem> {
-    let (topic, query) = (query::topic(&topic)?, Query::read(&uri, &["partition", "key"])?);
+    let topic = query::topic(&topic)?;
+    let query = Query::read(&uri, &["partition", "key"])?;
     let only = query.parsed("partition", "a partition number, starting at 0")?;
     let info = caller.client.topic(&topic).await?;
     let partitions = position::partitions(&info, only)?;
@@ -58,7 +59,8 @@ pub(super) async fn table(caller: Caller, InPath(topic): InPath<String>, uri: Ur
         return Err(Problem::new(StatusCode::NOT_FOUND, "unknown-record", detail));
     }
     let misplaced = quorate_views::misplaced_keys(&records, info.config.partitions);
-    let (name, misplaced) = (topic.to_string(), (misplaced > 0).then_some([("quorate-misplaced-keys", misplaced)]));
+    let name = topic.to_string();
+    let misplaced = (misplaced > 0).then_some([("quorate-misplaced-keys", misplaced)]);
     let measure = move || (records.iter().map(|record| view(&name, record).json_size() + 1).sum::<usize>(), records);
     let (size, records) = caller.read_bytes.decode(measure).await?;
     let headers = [
@@ -81,7 +83,8 @@ async fn load(
     let attempt = async |bytes_max: usize| {
         // A reload needs as much again.
         let mut claim = budget.claim(2 * bytes_max).await?;
-        let (mut records, mut bytes) = (Vec::new(), 0);
+        let mut records = Vec::new();
+        let mut bytes = 0;
         // One at a time: a consumer holds whole batches of each of its partitions.
         for partition in partitions {
             let builder = client.table(topic).partitions(vec![*partition]).key(key).fetch_bytes(FETCH_BYTES);
@@ -121,7 +124,8 @@ fn view<'a>(topic: &'a str, consumed: &'a ConsumedRecord) -> RecordView<'a> {
 /// Returns a body of `size` bytes that encodes the records while it is sent.
 fn body(topic: String, records: Vec<ConsumedRecord>, size: usize, claim: ReadersClaim) -> Body {
     stream::limited(size, move |client| async move {
-        let (_claim, mut text) = (claim, String::new());
+        let _claim = claim;
+        let mut text = String::new();
         for record in records {
             for piece in view(&topic, &record).json_pieces(PIECE_BYTES) {
                 text.push_str(&piece);

@@ -162,7 +162,8 @@ async fn broadcast_records(
     bytes: ReadersBudget,
     subscribers: broadcast::Sender<Arc<Lines>>,
 ) {
-    let (mut heard, mut covered) = (Instant::now(), HashMap::new());
+    let mut heard = Instant::now();
+    let mut covered = HashMap::new();
     loop {
         if subscribers.receiver_count() > 0 {
             heard = Instant::now();

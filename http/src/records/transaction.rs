@@ -183,7 +183,8 @@ async fn parse(
     body: &Bytes,
     has_json_values: bool,
 ) -> Result<Vec<(TopicInfo, Vec<ProducerRecord>)>, Problem> {
-    let (mut topics, now_ms) = (BTreeMap::<TopicName, (TopicInfo, Vec<_>)>::new(), now_ms());
+    let mut topics = BTreeMap::<TopicName, (TopicInfo, Vec<_>)>::new();
+    let now_ms = now_ms();
     for (number, line) in decode::lines(body, has_json_values) {
         let at_line = |mut problem: Problem| {
             problem.detail.insert_str(0, &format!("line {number}: "));

@@ -79,7 +79,8 @@ async fn topics_are_changed_trimmed_listed_and_deleted() {
             (&json!(129_600_000), &json!(null))
         );
     }
-    let (mut names, mut next) = (Vec::new(), "/v1/topics?limit=3".to_owned());
+    let mut names = Vec::new();
+    let mut next = "/v1/topics?limit=3".to_owned();
     while !next.is_empty() {
         let page = api.get(&next).await;
         names.extend(page.json().as_array().unwrap().iter().map(|topic| topic["name"].as_str().unwrap().to_owned()));
@@ -113,7 +114,8 @@ async fn a_group_is_shown_with_its_lag_and_sent_elsewhere() {
     let api = Api::start(1).await;
     assert_eq!(api.call("PUT", "/v1/topics/orders", &[], "").await.status, 201);
     append(&api, "orders", 10).await;
-    let (group, topic) = (Name::parse("billing").unwrap(), TopicName::parse("orders").unwrap());
+    let group = Name::parse("billing").unwrap();
+    let topic = TopicName::parse("orders").unwrap();
     let building = api.client.group_consumer(&group, [topic]).from(Position::First).commit_mode(CommitMode::Manual);
     let mut consumer = building.build().await.unwrap();
     let mut read = 0;

@@ -114,7 +114,8 @@ async fn uploads_that_fill_the_memory_do_not_wait_for_each_other() {
     let file = format!("{}\n", "x".repeat(1023)).repeat(4096);
     let barrier = std::sync::Arc::new(tokio::sync::Barrier::new(4));
     let uploads = (0..4).map(|_| {
-        let (file, barrier) = (file.clone(), barrier.clone());
+        let file = file.clone();
+        let barrier = barrier.clone();
         let body = stream::once(async move {
             barrier.wait().await;
             Ok::<_, io::Error>(file)
@@ -205,8 +206,8 @@ async fn a_body_in_another_format_is_named() {
     for (body, format) in
         [("a\rb\r", r"\r alone"), ("[{\"value\":\"a\"}]", "a JSON array"), ("{\n}", "spans several lines")]
     {
-        let (as_lines, as_json) =
-            (api.post(LINES, &[], body).await.json(), api.post(RECORDS, &[NDJSON], body).await.json());
+        let as_lines = api.post(LINES, &[], body).await.json();
+        let as_json = api.post(RECORDS, &[NDJSON], body).await.json();
         assert!(as_lines["warning"].as_str().unwrap().contains(format), "{as_lines}");
         assert!(as_json["detail"].as_str().unwrap().contains(format), "{as_json}");
     }

@@ -71,7 +71,8 @@ async fn pages_and_single_records_skip_gaps_without_returning_another_record() {
     assert_eq!(offsets(&api, "from=first").await, kept);
     assert_eq!(offsets(&api, "from=41").await, kept[3..]);
 
-    let (mut paged, mut page) = (Vec::new(), api.get(&format!("{RECORDS}?limit=2")).await);
+    let mut paged = Vec::new();
+    let mut page = api.get(&format!("{RECORDS}?limit=2")).await;
     while !page.body.is_empty() {
         paged.extend(field(&page, "offset"));
         page = api.get(&format!("{RECORDS}?limit=2&from={}", page.header("quorate-next"))).await;
@@ -132,7 +133,8 @@ async fn a_partition_that_is_only_a_gap_is_empty_and_does_not_hide_others() {
     assert_eq!(shown(&api.get(PAGE).await), [(2, 40), (1, 30), (2, 20), (1, 10)]);
     assert_eq!(shown(&api.get(&format!("{PAGE}?q=30")).await), [(1, 30)]);
 
-    let (group, topic) = (Name::parse_group("billing").unwrap(), api.client.topic(&name("orders")).await.unwrap().id);
+    let group = Name::parse_group("billing").unwrap();
+    let topic = api.client.topic(&name("orders")).await.unwrap().id;
     let reset = api.call("PUT", "/v1/groups/billing/offsets", &[], r#"{"topic": "orders", "to": "first"}"#).await;
     assert_eq!(reset.status, 200, "{}", reset.text());
     assert_eq!(api.client.group(&group).await.unwrap().committed[0].0, PartitionId { topic, index: 0 });
@@ -142,7 +144,8 @@ async fn a_partition_that_is_only_a_gap_is_empty_and_does_not_hide_others() {
 
 /// Returns the offsets on a console page and on those that the links with this text lead to.
 async fn browse(api: &Api, path: &str, words: &str) -> Vec<u64> {
-    let (mut offsets, mut path) = (Vec::new(), path.to_owned());
+    let mut offsets = Vec::new();
+    let mut path = path.to_owned();
     for _ in 0..10 {
         let page = api.get(&path).await;
         offsets.extend(shown(&page).into_iter().map(|(_, offset)| offset));
@@ -262,7 +265,8 @@ async fn a_requested_pass_is_not_done_while_a_node_with_old_files_is_down() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_console_sets_the_policy_writes_tombstones_and_requests_a_pass() {
     let api = Api::start(1).await;
-    let (settings, partitions) = (format!("{PAGE}/settings"), format!("{PAGE}/partitions"));
+    let settings = format!("{PAGE}/settings");
+    let partitions = format!("{PAGE}/partitions");
     post(&api, "/console/new-topic", "name=orders&was_cleanup_policy=delete&cleanup_policy=compact").await;
     assert!(api.get(&settings).await.text().contains("value=\"compact\" selected"));
     post(&api, &format!("{PAGE}/write"), "key=a&value=old").await;

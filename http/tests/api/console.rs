@@ -152,7 +152,8 @@ async fn what_cannot_be_taken_back_wants_the_name() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_offsets_of_one_topic_are_deleted_and_the_others_stay() {
-    let (api, mut ids) = (Api::start(1).await, Vec::new());
+    let api = Api::start(1).await;
+    let mut ids = Vec::new();
     for topic in ["a", "shop/b", "c"] {
         let config = quorate::TopicConfig { partitions: 1, replication_factor: 1, ..Default::default() };
         ids.push(api.client.create_topic(&topic.parse().unwrap(), config).await.unwrap().id);
@@ -172,7 +173,8 @@ async fn the_offsets_of_one_topic_are_deleted_and_the_others_stay() {
 async fn users_are_offered_only_permitted_actions() {
     let mut api = Api::start(1).await;
     create_orders(&api.client, 1, 1).await;
-    let (nodes, settings) = ("/console/nodes", "/console/topics/shop:orders/settings");
+    let nodes = "/console/nodes";
+    let settings = "/console/topics/shop:orders/settings";
     assert!(api.get(nodes).await.text().contains("/console/nodes/1/drain"));
     assert!(api.get(settings).await.text().contains("Delete this topic"));
     assert_eq!(post(&api, "/console/nodes/1/drain", "").await.status, StatusCode::SEE_OTHER);

@@ -205,7 +205,8 @@ async fn a_record_is_written_by_a_form() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_goes_on_exactly_where_its_page_says() {
     let api = with(2, numbered(100)).await;
-    let (billing, topic) = (Name::parse("billing").unwrap(), api.client.topic(&orders()).await.unwrap());
+    let billing = Name::parse("billing").unwrap();
+    let topic = api.client.topic(&orders()).await.unwrap();
     let id = |index| PartitionId { topic: topic.id, index };
     let ends = api.client.consumer(&orders()).from(Position::Last).build().await.unwrap().end_offsets().await.unwrap();
     api.client.reset_group(&billing, &[(id(0), Some(ends[&0])), (id(1), Some(ends[&1]))]).await.unwrap();
@@ -290,7 +291,8 @@ async fn a_browser_logs_in_and_returns_to_its_page() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_search_by_time_uses_the_time_that_is_shown() {
-    let (january, june) = (1_704_067_200_000, 1_717_200_000_000);
+    let january = 1_704_067_200_000;
+    let june = 1_717_200_000_000;
     let api = with(1, [january, june, january, june + 1].map(|time| Record::new("imported", time))).await;
     let search = format!("{ORDERS}?q=2024-06-01+00:00:00.000+UTC");
     let page = api.get(&search).await;

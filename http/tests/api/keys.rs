@@ -47,7 +47,8 @@ async fn an_append_needs_the_tag_of_its_key() {
         assert_eq!(api.post(RECORDS, &[unsupported], "lost").await.status, 400, "{unsupported:?}");
     }
     assert_eq!(api.post(RECORDS, &[NDJSON], "{\"key\":\"b\",\"value\":\"\"}").await.status, 400);
-    let (value, all) = (api.get(KEY).await, api.get(RECORDS).await);
+    let value = api.get(KEY).await;
+    let all = api.get(RECORDS).await;
     assert_eq!((tagged(&value), value.text(), tagged(&all)), ((200, "\"3\""), "sent", (200, "\"3\"")));
     assert_eq!(values(&all), ["placed", "paid", "sent"]);
     assert_eq!(api.call("GET", KEY, &[("if-none-match", "\"3\"")], "").await.status, 304);
@@ -81,7 +82,8 @@ async fn any_bytes_are_a_key_with_and_without_an_index() {
     assert_eq!(api.post(RECORDS, &[NEW], "placed").await.status, 400);
     for round in ["scanned", "indexed"] {
         for (key, segment) in keys {
-            let (path, value) = (format!("/v1/topics/orders/keys/{segment}"), format!("{round} {segment}"));
+            let path = format!("/v1/topics/orders/keys/{segment}");
+            let value = format!("{round} {segment}");
             for value in ["old", &value] {
                 assert_eq!(api.post(&format!("{path}/records"), &[], value.to_owned()).await.status, 200, "{segment}");
             }

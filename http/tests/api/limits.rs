@@ -36,7 +36,8 @@ async fn a_record_with_too_many_headers_is_not_sent() {
 #[tokio::test(flavor = "multi_thread")]
 async fn records_up_to_the_largest_max_message_bytes_are_replicated_and_read() {
     let api = start(3, 1).await;
-    let (producer, large) = (api.client.producer(&name("orders")).build().await.unwrap(), "v".repeat(5 << 20));
+    let producer = api.client.producer(&name("orders")).build().await.unwrap();
+    let large = "v".repeat(5 << 20);
     assert_eq!(api.post(RECORDS, &[], large.clone()).await.status, 413);
     set(&api, "max.message.bytes", BATCH_BYTES_MAX).await;
     assert_eq!(api.post(RECORDS, &[], large.clone()).await.status, 200);

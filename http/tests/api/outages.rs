@@ -116,7 +116,8 @@ async fn each_partition_has_its_turn_in_short_pages() {
     for partition in 0..3 {
         api.post(&format!("{PATH}?split=lines&partition={partition}"), &[], "a\nb\nc").await;
     }
-    let (mut from, mut partitions) = ("first".to_owned(), BTreeSet::new());
+    let mut from = "first".to_owned();
+    let mut partitions = BTreeSet::new();
     for _ in 0..3 {
         let page = api.get(&format!("{PATH}?limit=1&from={from}")).await;
         partitions.insert(serde_json::from_str::<Value>(page.text()).unwrap()["partition"].as_u64());

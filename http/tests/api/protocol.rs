@@ -8,7 +8,8 @@ const RECORDS: &str = "/v1/topics/orders/records";
 async fn head_is_like_get_and_other_methods_are_told_what_is_allowed() {
     let api = start(1, 1).await;
     for path in ["/", RECORDS, "/v1/topics", "/console/topics?q=o", "/console/topics/orders", "/console/login"] {
-        let (head, get) = (api.call("HEAD", path, &[], "").await, api.get(path).await);
+        let head = api.call("HEAD", path, &[], "").await;
+        let get = api.get(path).await;
         assert_eq!((head.status, head.header("content-type")), (get.status, get.header("content-type")), "{path}");
         assert!(head.body.is_empty(), "{path}");
         let wrong = api.call("PATCH", path, &[], "").await;

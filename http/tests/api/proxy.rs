@@ -25,7 +25,8 @@ async fn no_page_leads_out_of_the_path() {
     api.append(r#"{"a":1}"#).await;
     let reset = api.call("PUT", "/v1/groups/billing/offsets", &[], r#"{"topic": "orders", "to": "first"}"#).await;
     assert_eq!(reset.status, 200, "{}", reset.text());
-    let (mut waiting, mut seen) = (vec!["/console".to_owned()], BTreeSet::new());
+    let mut waiting = vec!["/console".to_owned()];
+    let mut seen = BTreeSet::new();
     while let Some(path) = waiting.pop() {
         // Pages that differ only in their parameters look alike.
         if !seen.insert(path.split('?').next().unwrap().to_owned()) {

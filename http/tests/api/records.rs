@@ -77,7 +77,8 @@ impl Reading {
     async fn next(&mut self, end: &str) -> Option<String> {
         loop {
             if let Some((next, rest)) = self.text.split_once(end) {
-                let (next, rest) = (next.to_owned(), rest.to_owned());
+                let next = next.to_owned();
+                let rest = rest.to_owned();
                 self.text = rest;
                 return Some(next);
             }
@@ -152,7 +153,8 @@ async fn pages_follow_each_other_and_each_position_has_its_records() {
         let answer = api.post(&path, &[], lines.join("\r\n")).await;
         assert_eq!(answer.json()["appended"][0]["count"], lines.len());
     }
-    let (mut found, mut next) = (Vec::new(), format!("{path}?limit=60"));
+    let mut found = Vec::new();
+    let mut next = format!("{path}?limit=60");
     loop {
         let page = api.get(&next).await;
         assert_eq!(page.status, 200, "{}", page.text());

@@ -13,8 +13,8 @@ const PAGE: &str = "/console/topics/logs";
 
 /// The timestamps descend, and record 10 is not JSON.
 async fn start() -> Api {
-    let (api, config) =
-        (Api::start(1).await, TopicConfig { partitions: 2, replication_factor: 1, ..TopicConfig::default() });
+    let api = Api::start(1).await;
+    let config = TopicConfig { partitions: 2, replication_factor: 1, ..TopicConfig::default() };
     api.client.create_topic_with_options(&name("logs"), config, TopicOptionChanges::new().index_keys()).await.unwrap();
     let line = |n: i64| {
         format!(r#"{{"key":"k{}","timestamp_ms":{},"value":{{"n":{n},"text":"<b>"}}}}"#, n % 3, 1_700_000_000_010 - n)

@@ -31,7 +31,8 @@ async fn commit(api: &Api, values: &[&str]) -> Answer {
 
 /// Returns an open transaction whose only record is in partition 0.
 async fn open<'a>(api: &Api, producer: &'a mut TransactionalProducer, value: &'static str) -> Transaction<'a> {
-    let (orders, mut transaction) = (name("orders"), producer.begin());
+    let orders = name("orders");
+    let mut transaction = producer.begin();
     transaction.send_to(&orders, 0, Record::new(value, 1)).await.unwrap();
     let appended = async {
         while api.client.partition_transactions(&orders, 0).await.unwrap().open.is_empty() {

@@ -35,7 +35,8 @@ impl Dialer for Rewriting {
             let (mut from_client, mut to_client) = split(far);
             tokio::spawn(async move { copy(&mut from_client, &mut to_node).await });
             tokio::spawn(async move {
-                let (mut buffer, mut matched) = (vec![0; 4096], 0_usize);
+                let mut buffer = vec![0; 4096];
+                let mut matched = 0_usize;
                 while let Ok(size @ 1..) = from_node.read(&mut buffer).await {
                     for byte in &mut buffer[..size] {
                         matched = match matched.checked_sub(MARKER.len()) {

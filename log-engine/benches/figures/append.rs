@@ -25,7 +25,8 @@ pub(crate) fn round() -> Duration {
 
 /// One thread that writes and syncs several files in turn. Returns MiB per second.
 fn plain_loop(files: &mut [PlainFile], chunk: &[u8]) -> f64 {
-    let (start, mut bytes) = (Instant::now(), 0);
+    let start = Instant::now();
+    let mut bytes = 0;
     while start.elapsed() < round() {
         for file in &mut *files {
             file.write_and_sync(chunk);
@@ -56,7 +57,8 @@ pub(crate) fn run() {
 fn many_partitions(in_flight: usize) {
     let directory = directory();
     let chunk = vec![b'x'; 64 * KIB];
-    let (mut one, mut many) = (files(&directory, "one", 1), files(&directory, "many", PARTITIONS));
+    let mut one = files(&directory, "one", 1);
+    let mut many = files(&directory, "many", PARTITIONS);
     let mut producers = producers(&directory, PARTITIONS, 64 * KIB);
     let [one, many, engine] = in_turn([
         ("one file", &mut || plain_loop(&mut one, &chunk)),

@@ -35,7 +35,8 @@ pub(crate) fn closed_loop(
 ) -> Acknowledged {
     let (sender, acknowledgements) = channel();
     let append = |at: usize, producer: &mut Producer| {
-        let (sender, asked) = (sender.clone(), Instant::now());
+        let sender = sender.clone();
+        let asked = Instant::now();
         producer.append(1, Box::new(move |result| drop(sender.send((at, asked.elapsed(), result)))));
     };
     let start = Instant::now();

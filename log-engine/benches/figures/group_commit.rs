@@ -19,7 +19,8 @@ pub(crate) fn run() {
 
 fn sharing() {
     for (producer_count, required) in [(1, Required::Nothing), (64, Required::AtLeast(8.0))] {
-        let (directory, engine) = (directory(), engine(1));
+        let directory = directory();
+        let engine = engine(1);
         let log = open(&engine, Arc::new(RealVfs), &directory.path().join("log"), 256 * MIB);
         // Several producers of one partition only differ in which acknowledgement they wait for, so one producer is
         // enough.
@@ -28,7 +29,8 @@ fn sharing() {
         let rounds = if is_quick() { 1 } else { 3 };
         let mut outcome = closed_loop(&mut producers, producer_count, |_, elapsed| elapsed < rounds * round());
         let after = engine.stats().writers;
-        let (appends, syncs) = (after.requests - before.requests, after.syncs - before.syncs);
+        let appends = after.requests - before.requests;
+        let syncs = after.syncs - before.syncs;
         let what = format!("{producer_count} producers of 1 KiB");
         let note = format!("{appends} appends, {syncs} syncs, {:.0} per second", {
             appends as f64 / outcome.elapsed.as_secs_f64()
@@ -39,7 +41,8 @@ fn sharing() {
 }
 
 fn alone() {
-    let (directory, engine) = (directory(), engine(1));
+    let directory = directory();
+    let engine = engine(1);
     let log = open(&engine, Arc::new(RealVfs), &directory.path().join("log"), 256 * MIB);
     let mut producer = Producer::new(log, batch_of(KIB, 1));
     let chunk = vec![b'x'; producer.frame_bytes()];

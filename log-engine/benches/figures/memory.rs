@@ -51,7 +51,8 @@ pub(crate) fn run() {
 
 /// Opens the logs and prints the memory that each takes.
 fn open_all(what: &str, engine: &Arc<LogEngine>, paths: &[PathBuf], segment_bytes: usize) -> Vec<Log> {
-    let (heap_before, resident_before) = (heap(), resident());
+    let heap_before = heap();
+    let resident_before = resident();
     let logs: Vec<Log> = paths.iter().map(|path| open(engine, NoSync::vfs(), path, segment_bytes)).collect();
     settle(engine, &logs);
     let each = |bytes: f64| bytes / paths.len() as f64;
@@ -104,7 +105,8 @@ fn few_full() {
     let (count, segment) = if is_quick() { (2, 32 * MIB) } else { (4, 256 * MIB) };
     let directory = directory();
     let paths: Vec<PathBuf> = (0..count).map(|at| directory.path().join(at.to_string())).collect();
-    let (engine, batch) = (engine(1), batch_of(KIB, 1));
+    let engine = engine(1);
+    let batch = batch_of(KIB, 1);
     let before = heap();
     let logs: Vec<Log> = (paths.iter())
         .map(|path| {

@@ -22,7 +22,8 @@ pub(crate) fn run() {
     let gib: usize = env::var("QUORATE_BENCH_LOG_GIB").map_or(1, |gib| gib.parse().unwrap());
     let bytes = if is_quick() { SEGMENT } else { gib * 1024 * MIB };
     for (what, batch) in [("64 KiB", batch_of(64 * KIB, 64)), ("1 KiB", batch_of(KIB, 1))] {
-        let (directory, engine) = (directory(), engine(1));
+        let directory = directory();
+        let engine = engine(1);
         let path = directory.path().join("log");
         let mut producer = Producer::new(open(&engine, NoSync::vfs(), &path, SEGMENT), batch);
         // Stop before the end: an open reads the newest segment, which is nearly full then.

@@ -15,13 +15,15 @@ const READ: usize = MIB;
 
 pub(crate) fn run() {
     for (what, size) in [("64 KiB", 64 * KIB), ("16 KiB", 16 * KIB), ("1 KiB", KIB)] {
-        let (directory, engine) = (directory(), engine(1));
+        let directory = directory();
+        let engine = engine(1);
         let log = open(&engine, NoSync::vfs(), &directory.path().join("log"), SEGMENT);
         let bytes = if is_quick() { 320 * MIB } else { 1024 * MIB };
         let mut producer = Producer::new(log, batch_of(size, 1));
         producer.fill(bytes);
         // The last entry always stays in memory, so leave it out.
-        let (log, end) = (&producer.log, producer.log.next_index() - 1);
+        let log = &producer.log;
+        let end = producer.log.next_index() - 1;
         assert!(engine.wait_for_maintenance(std::time::Duration::from_secs(60)));
         let mut plain = PlainFile::growing(&directory.path().join("plain"));
         (0..bytes / READ).for_each(|_| plain.write(&vec![b'x'; READ]));

@@ -25,7 +25,8 @@ struct Pair {
 
 impl Pair {
     fn new(segment_bytes: usize) -> Self {
-        let (directory, engine) = (directory(), engine(1));
+        let directory = directory();
+        let engine = engine(1);
         let log = |name: &str, bytes| open(&engine, Arc::new(RealVfs), &directory.path().join(name), bytes);
         let batch = batch_of(BATCH, 64);
         let producers =

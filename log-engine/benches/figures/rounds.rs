@@ -26,7 +26,8 @@ impl Contender {
     /// Prints this contender's ratio to a plain loop.
     pub(crate) fn compare(&self, plain: &Self, what: &str, unit: &str, required: Required) {
         let [min, median, max] = self.ratios(plain);
-        let (own, other) = (self.median(), plain.median());
+        let own = self.median();
+        let other = plain.median();
         let note = format!("rounds {min:.2} to {max:.2}; {own:.1} to {other:.1} {unit}");
         line(&format!("{what}: {} / {}", self.name, plain.name), median, "ratio", required, &note);
     }

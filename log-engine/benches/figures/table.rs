@@ -37,7 +37,9 @@ pub(crate) fn microseconds(duration: Duration) -> f64 {
 
 /// Prints minimum, median and maximum of latencies in microseconds.
 pub(crate) fn latencies(name: &str, values: &mut [f64], note: &str) {
-    let (p50, p99, max) = (quantile(values, 0.5), quantile(values, 0.99), quantile(values, 1.0));
+    let p50 = quantile(values, 0.5);
+    let p99 = quantile(values, 0.99);
+    let max = quantile(values, 1.0);
     let rest = format!("p99 {p99:.0}, max {max:.0}, of {} {note}", values.len());
     line(&format!("{name}: p50"), p50, "us", Required::Nothing, &rest);
 }

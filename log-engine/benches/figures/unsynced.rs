@@ -17,7 +17,8 @@ pub(crate) fn run() {
         let [plain, engine] = in_turn([
             ("plain writes", &mut || {
                 let directory = directory();
-                let (mut file, mut left) = (PlainFile::growing(&directory.path().join("plain")), bytes);
+                let mut file = PlainFile::growing(&directory.path().join("plain"));
+                let mut left = bytes;
                 let chunk = vec![b'x'; size];
                 let start = Instant::now();
                 while left > 0 {
@@ -27,7 +28,8 @@ pub(crate) fn run() {
                 gigabytes_per_second(start)
             }),
             ("engine", &mut || {
-                let (directory, engine) = (directory(), engine(1));
+                let directory = directory();
+                let engine = engine(1);
                 let log = open(&engine, NoSync::vfs(), &directory.path().join("log"), 256 * MIB);
                 let mut producer = Producer::new(log, batch.clone());
                 let start = Instant::now();

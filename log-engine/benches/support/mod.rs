@@ -80,7 +80,8 @@ pub(crate) fn read(log: &Log, start: ReadStart, end_index: u64, bytes_max: usize
 
 /// Reads all entries below `end_index` in order, at most `bytes_max` bytes at a time. Returns the total size of their payloads.
 pub(crate) fn read_through(log: &Log, end_index: u64, bytes_max: usize) -> u64 {
-    let (mut index, mut bytes) = (0, 0);
+    let mut index = 0;
+    let mut bytes = 0;
     while index < end_index {
         let frames = read(log, ReadStart::Index(index), end_index, bytes_max);
         assert!(frames.first().is_some_and(|frame| frame.index == index), "a read continues where the last one ended");

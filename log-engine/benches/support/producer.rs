@@ -34,7 +34,8 @@ pub(crate) struct Producer {
 impl Producer {
     pub(crate) fn new(log: Log, batch: Bytes) -> Self {
         let record_count = BatchHeader::parse(&batch).unwrap().record_count as u64;
-        let (index, offset) = (log.next_index(), log.end_offset());
+        let index = log.next_index();
+        let offset = log.end_offset();
         Self { log, batch, record_count, index, offset }
     }
 
@@ -84,9 +85,11 @@ impl Producer {
         let mut in_flight = 0;
         while left > 0 || in_flight > 0 {
             if left > 0 && in_flight < IN_FLIGHT {
-                let (count, sender) = (at_once.min(left), sender.clone());
+                let count = at_once.min(left);
+                let sender = sender.clone();
                 self.append(count, Box::new(move |result| drop(sender.send(result))));
-                (left, in_flight) = (left - count, in_flight + 1);
+                left -= count;
+                in_flight += 1;
             } else {
                 acknowledged.recv().unwrap().unwrap();
                 in_flight -= 1;

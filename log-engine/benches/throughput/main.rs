@@ -24,7 +24,8 @@ const FILE_MAX: usize = 256 * MIB;
 fn durable_append(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("durable_append");
     for size in [64 * KIB, 256 * KIB] {
-        let (directory, engine) = (directory(), engine(1));
+        let directory = directory();
+        let engine = engine(1);
         let log = open(&engine, Arc::new(RealVfs), &directory.path().join("log"), FILE_MAX);
         let mut producer = Producer::new(log, batch_of(size, 64));
         let mut plain = PlainFile::growing(&directory.path().join("plain"));
@@ -64,7 +65,8 @@ fn unsynced_append(criterion: &mut Criterion) {
             });
         });
         group.bench_function(BenchmarkId::new("engine", size), |bencher| {
-            let (batch, engine) = (batch_of(size, 1), engine(1));
+            let batch = batch_of(size, 1);
+            let engine = engine(1);
             bencher.iter_custom(|iterations| {
                 timed(iterations, &mut |iterations| {
                     let directory = directory();
@@ -95,7 +97,8 @@ fn warm_read(criterion: &mut Criterion) {
         let log = open(&engine, NoSync::vfs(), &directory.path().join(size.to_string()), FILE_MAX);
         let mut producer = Producer::new(log, batch_of(size, 1));
         producer.fill(BYTES);
-        let (log, end) = (&producer.log, producer.log.next_index() - 1);
+        let log = &producer.log;
+        let end = producer.log.next_index() - 1;
         group.bench_function(BenchmarkId::new("engine", size), |bencher| {
             bencher.iter(|| read_through(log, end, MIB));
         });

@@ -21,7 +21,8 @@ pub(crate) struct Contents {
 }
 
 fn write(to: &mut Vec<u8>, position: u64, bytes: &[u8]) {
-    let (start, end) = (position as usize, position as usize + bytes.len());
+    let start = position as usize;
+    let end = position as usize + bytes.len();
     if start == to.len() {
         to.extend_from_slice(bytes);
         return;
@@ -181,7 +182,8 @@ impl Contents {
     }
 
     pub(crate) fn replace(&mut self, live: &Arc<Vec<u8>>, durable: &Arc<Vec<u8>>) {
-        (self.live, self.durable) = (live.clone(), durable.clone());
+        self.live = live.clone();
+        self.durable = durable.clone();
     }
 
     /// Frees the memory.

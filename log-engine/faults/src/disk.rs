@@ -61,7 +61,9 @@ impl Disk {
 
     fn end_epoch(&self, state: &mut State) {
         state.epoch += 1;
-        (state.changes, state.changes_max, state.open_files) = (0, None, 0);
+        state.changes = 0;
+        state.changes_max = None;
+        state.open_files = 0;
         // Wake dead processes that wait at a gate.
         self.0.changed.notify_all();
     }
@@ -81,10 +83,12 @@ impl Disk {
     /// Kills the process and cuts the power.
     pub fn power_cut(&self, cut: PowerCut) {
         let mut state = self.0.lock();
-        let (changes, changes_max) = (state.changes, state.changes_max);
+        let changes = state.changes;
+        let changes_max = state.changes_max;
         self.end_epoch(&mut state);
         // Until the next process begins, a test can still ask how many changes the dead one had made.
-        (state.changes, state.changes_max) = (changes, changes_max);
+        state.changes = changes;
+        state.changes_max = changes_max;
         state.happen(Operation::PowerCut(cut));
     }
 

@@ -100,7 +100,8 @@ impl VfsFile for DiskFile {
         }
         buffer[..count].copy_from_slice(&rest[..count]);
         if count > 0 && matches!(strike.fault, Some(Fault::FlipInRead | Fault::FlipOnDisk)) {
-            let (at, mask) = (random.below(count as u64), 1 << random.below(8));
+            let at = random.below(count as u64);
+            let mask = 1 << random.below(8);
             buffer[at as usize] ^= mask;
             if strike.fault == Some(Fault::FlipOnDisk) {
                 let path = state.image.path(self.file).clone();

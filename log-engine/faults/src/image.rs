@@ -105,7 +105,8 @@ impl Image {
     /// Adds a file that is on stable storage.
     pub(crate) fn insert_durably(&mut self, path: &Path, bytes: Vec<u8>) {
         self.create_directory(parent(path));
-        let (file, path) = (self.next_file(), Arc::<Path>::from(path));
+        let file = self.next_file();
+        let path = Arc::<Path>::from(path);
         self.bytes_used += bytes.len() as u64;
         self.files.push(File { contents: Contents::durable(bytes), path: path.clone(), named: true });
         self.directory(&path.clone()).insert_durably(path, file);
@@ -205,7 +206,8 @@ impl Image {
             directory.power_cut(cut.fate(u64::MAX - number as u64));
             for (path, file) in directory.durable() {
                 let file = &mut self.files[file.0];
-                (file.path, file.named) = (path.clone(), true);
+                file.path = path.clone();
+                file.named = true;
             }
         }
         self.bytes_used = 0;

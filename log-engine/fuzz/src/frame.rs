@@ -116,7 +116,8 @@ fn on_wire(bytes: Bytes, payload_bytes_max: u64) -> Outcome {
 }
 
 fn encode(frame: &Frame) -> Bytes {
-    let (mut heads, mut parts) = (BytesMut::new(), Vec::new());
+    let mut heads = BytesMut::new();
+    let mut parts = Vec::new();
     frame.encode_for_wire(&mut heads, &mut parts);
     parts.concat().into()
 }

@@ -98,7 +98,9 @@ impl KeyIndex {
     /// Opens the index with as many of its files as are usable, or with none if it is `rebuilt`. Deletes its other files.
     /// Blocks.
     pub fn open(shared: Arc<KeyIndexes>, replica: ReplicaId, partitions: u32, is_rebuilt: bool) -> io::Result<Self> {
-        let (mut files, mut state, mut owner) = (shared.list()?, State::default(), None);
+        let mut files = shared.list()?;
+        let mut state = State::default();
+        let mut owner = None;
         files.retain(|file| file.replica == replica);
         // After a crash, the inputs of a merge may exist beside its result.
         files.sort_by_key(|file| file.offsets.as_ref().map(|offsets| (offsets.start, Reverse(offsets.end))));
@@ -125,9 +127,16 @@ impl KeyIndex {
             drop(shared.vfs.remove_file(&file.path));
         }
         let owner = owner.unwrap_or_else(|| Owner { replica, partitions, secret: rand::random() });
-        let (swept_generation, files, flushing, is_retired) = Default::default();
         shared.open.fetch_add(1, Relaxed);
-        Ok(Self { shared, owner, swept_generation, state: Mutex::new(state), files, flushing, is_retired })
+        Ok(Self {
+            shared,
+            owner,
+            swept_generation: Default::default(),
+            state: Mutex::new(state),
+            files: Default::default(),
+            flushing: Default::default(),
+            is_retired: Default::default(),
+        })
     }
 
     /// The first offset that is not indexed.
@@ -199,7 +208,9 @@ impl KeyIndex {
             return Ok(());
         }
         let state = self.state.lock();
-        let (offsets, bytes, misplaced) = (state.files_end()..state.end, state.recent_bytes, state.misplaced);
+        let offsets = state.files_end()..state.end;
+        let bytes = state.recent_bytes;
+        let misplaced = state.misplaced;
         let rows = Vec::from_iter(state.recent.iter().copied());
         drop(state);
         let mut writer = FileWriter::new(&self.shared, &self.owner, offsets.clone())?;
@@ -214,8 +225,10 @@ impl KeyIndex {
     /// Completes a file, and replaces the files that it covers.
     pub(crate) fn install(&self, writer: &mut FileWriter<'_>, misplaced: Option<u64>) -> io::Result<()> {
         let (index_file, written) = writer.finish(misplaced)?;
-        let (vfs, path) = (&self.shared.vfs, |offsets| self.shared.path(self.owner.replica, offsets));
-        let (files, offsets) = (self.files.write(), index_file.offsets.clone());
+        let vfs = &self.shared.vfs;
+        let path = |offsets| self.shared.path(self.owner.replica, offsets);
+        let files = self.files.write();
+        let offsets = index_file.offsets.clone();
         if self.is_retired() {
             return Err(io::Error::new(io::ErrorKind::Interrupted, "the key index is being rebuilt"));
         }
@@ -245,12 +258,13 @@ impl KeyIndex {
 
     /// Returns the first rows of a search. Blocks.
     pub fn search(&self, search: &Search) -> io::Result<Vec<Row>> {
-        let (_files, wanted) = (self.files.read(), search.rows());
+        let _files = self.files.read();
+        let wanted = search.rows();
         let state = self.state.lock();
         // Rows stay in memory for a moment after they are written.
         let offsets = search.offsets.start.max(state.files_end())..search.offsets.end;
-        let (mut index_files, mut recent) =
-            (state.index_files.clone(), recent_rows(&state, &Search { offsets, ..search.clone() }));
+        let mut index_files = state.index_files.clone();
+        let mut recent = recent_rows(&state, &Search { offsets, ..search.clone() });
         drop(state);
         index_files.retain(|index_file| {
             index_file.rows > 0

@@ -94,15 +94,19 @@ pub struct IndexFile {
 impl IndexFile {
     /// Reads the header of a file.
     pub(crate) fn open(shared: &KeyIndexes, replica: ReplicaId, offsets: Range<u64>) -> io::Result<(Owner, Self)> {
-        let (file, mut block) = (shared.vfs.open_read_only(&shared.path(replica, &offsets))?, [0; BLOCK_BYTES]);
+        let file = shared.vfs.open_read_only(&shared.path(replica, &offsets))?;
+        let mut block = [0; BLOCK_BYTES];
         read_block(&*file, 0, &mut block)?;
-        let (mut header, mut secret) = (&block[MAGIC.len()..], [0; 16]);
+        let mut header = &block[MAGIC.len()..];
+        let mut secret = [0; 16];
         header.copy_to_slice(&mut secret);
         let owner = Owner { replica, secret, partitions: header.get_u32_le() };
-        let (rows, misplaced) = (header.get_u64_le(), Some(header.get_u64_le()).filter(|offset| *offset != u64::MAX));
+        let rows = header.get_u64_le();
+        let misplaced = Some(header.get_u64_le()).filter(|offset| *offset != u64::MAX);
         verify(&owner, &offsets, 0, &block)?;
         if !block.starts_with(&MAGIC) {
-            let (path, version) = (shared.path(replica, &offsets), (&block[4..]).get_u32_le());
+            let path = shared.path(replica, &offsets);
+            let version = (&block[4..]).get_u32_le();
             let advice = "use the build that wrote it, or delete the file to have it rebuilt";
             let message = format!("{}: format {version} is not supported; {advice}", path.display());
             return Err(io::Error::new(io::ErrorKind::Unsupported, message));
@@ -169,13 +173,16 @@ impl<'a> FileReader<'a> {
             self.number = number;
         }
         let mut bytes = &self.block[(position % ROWS_PER_BLOCK) as usize * ROW_BYTES..];
-        let (hash, tagged) = ([(); 3].map(|()| bytes.get_u32_le()), bytes.get_u64_le());
+        let hash = [(); 3].map(|()| bytes.get_u32_le());
+        let tagged = bytes.get_u64_le();
         Ok(Some(Row { hash, offset: tagged >> 1, is_transactional: tagged & 1 == 1 }))
     }
 
     /// Returns the position of the first row that is not less than `wanted`. Usually this reads two or three blocks.
     pub(crate) fn position_of(&mut self, wanted: &Row) -> io::Result<u64> {
-        let (mut positions, mut hashes, mut steps) = (0..self.index_file.rows, 0..1_u64 << 32, 0);
+        let mut positions = 0..self.index_file.rows;
+        let mut hashes = 0..1_u64 << 32;
+        let mut steps = 0;
         while !positions.is_empty() {
             let count = positions.end - positions.start;
             let guess = match steps < INTERPOLATIONS_MAX {
@@ -193,7 +200,9 @@ impl<'a> FileReader<'a> {
                 let middle = block.start.midpoint(block.end);
                 match self.row(middle)?.unwrap_or(*wanted) {
                     row if row < *wanted => {
-                        (block.start, positions.start, hashes.start) = (middle + 1, middle + 1, row.hash[0].into());
+                        block.start = middle + 1;
+                        positions.start = middle + 1;
+                        hashes.start = row.hash[0].into();
                     }
                     row => (block.end, positions.end, hashes.end) = (middle, middle, u64::from(row.hash[0]) + 1),
                 }
@@ -221,7 +230,8 @@ impl<'a> FileWriter<'a> {
             shared.vfs.create_directory(&shared.directory)?;
         }
         let path = shared.temporary_path(owner.replica);
-        let (file, index_file) = (shared.vfs.create(&path)?, IndexFile { offsets, rows: 0, misplaced: None });
+        let file = shared.vfs.create(&path)?;
+        let index_file = IndexFile { offsets, rows: 0, misplaced: None };
         Ok(Self { shared, owner, path, file, index_file, buffer: Vec::new(), number: 1 })
     }
 

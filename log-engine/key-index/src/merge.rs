@@ -77,7 +77,8 @@ pub fn plan(index_files: &[IndexFile], log_start_offset: u64) -> Option<&[IndexF
     if expired.len() > 1 || expired.first().is_some_and(|index_file| index_file.rows > 0) {
         return Some(expired);
     }
-    let (mut later_bytes, mut first) = (0, None);
+    let mut later_bytes = 0;
+    let mut first = None;
     for (position, index_file) in live.iter().enumerate().rev() {
         first = (index_file.file_bytes() <= 2 * later_bytes).then_some(position).or(first);
         later_bytes += index_file.file_bytes();
@@ -114,7 +115,8 @@ impl KeyIndex {
             }
             let Some((row, position, reader)) = least else { break };
             *position += 1;
-            (previous, *row) = (next, reader.row(*position).inspect_err(note)?);
+            *row = reader.row(*position).inspect_err(note)?;
+            previous = next;
         }
         self.install(&mut writer, index_files.iter().filter_map(|index_file| index_file.misplaced).max())
     }

@@ -56,7 +56,8 @@ proptest! {
         count in 0..6_000_u64,
     ) {
         let directory = tempfile::tempdir().unwrap();
-        let (index, mut log) = (open(directory.path(), 1, 1), Vec::new());
+        let index = open(directory.path(), 1, 1);
+        let mut log = Vec::new();
         for (keys, is_merged) in steps {
             add(&index, keys.clone());
             log.extend(keys);
@@ -153,7 +154,8 @@ fn a_released_file_is_used_without_a_rebuild() {
 #[test]
 fn a_newer_file_is_an_error_and_is_kept() {
     let directory = tempfile::tempdir().unwrap();
-    let (index, path) = (open(directory.path(), 1, 1), directory.path().join("keys/1-0-100.keys"));
+    let index = open(directory.path(), 1, 1);
+    let path = directory.path().join("keys/1-0-100.keys");
     add(&index, 0..100);
     let mut bytes = fs::read(&path).unwrap();
     let (header, checksum) = bytes[..BLOCK_BYTES].split_last_chunk_mut().unwrap();

@@ -169,7 +169,8 @@ impl BatchReader {
         {
             let appended = decompressor.append_to(&mut plain);
             if appended != Ok(true) {
-                (self.decompressor, self.failure) = (None, appended.err());
+                self.decompressor = None;
+                self.failure = appended.err();
             }
         }
         self.pending = Cursor::new(plain.into());

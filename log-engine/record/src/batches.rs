@@ -20,7 +20,8 @@ pub fn split_batches(batches: Bytes) -> Batches {
 
 impl Batches {
     fn split_next(&mut self) -> Result<Bytes, BatchError> {
-        let (expected, found) = (BatchHeader::parse(&self.remaining)?.total_size(), self.remaining.len());
+        let expected = BatchHeader::parse(&self.remaining)?.total_size();
+        let found = self.remaining.len();
         if expected > found {
             return Err(BatchError::Truncated { expected, found });
         }
@@ -61,7 +62,8 @@ mod tests {
 
     #[test]
     fn a_concatenation_splits_into_its_batches() {
-        let (first, second) = (batch("first"), batch("the second"));
+        let first = batch("first");
+        let second = batch("the second");
         let both = Bytes::from([&first[..], &second[..]].concat());
         let split: Vec<_> = split_batches(both).collect();
         assert_eq!(split, [Ok(first), Ok(second)]);
@@ -70,7 +72,8 @@ mod tests {
 
     #[test]
     fn a_partial_last_batch_is_an_error_and_the_end() {
-        let (first, second) = (batch("first"), batch("the second"));
+        let first = batch("first");
+        let second = batch("the second");
         for cut in 1..second.len() {
             let partial = Bytes::from([&first[..], &second[..cut]].concat());
             let mut batches = split_batches(partial);

@@ -36,9 +36,11 @@ pub fn for_each_key(batch: &Bytes, mut visit: impl FnMut(i64, Option<&[u8]>, boo
 /// The first error that a reader would get.
 pub fn retain_records(batch: &Bytes, mut keep: impl FnMut(u32, i64) -> bool) -> Result<Vec<Bytes>, BatchError> {
     let limits = DecodeLimits::of_readers();
-    let (original, append_time) = (BatchHeader::parse(batch)?, log_append_time(batch));
+    let original = BatchHeader::parse(batch)?;
+    let append_time = log_append_time(batch);
     let mut reader = BatchReader::new(batch, &limits)?;
-    let (mut batches, mut open) = (Vec::new(), None::<Rewrite>);
+    let mut batches = Vec::new();
+    let mut open = None::<Rewrite>;
     for position in 0.. {
         let Some(head) = reader.next().transpose()? else { break };
         if !keep(position, head.offset) {
@@ -86,15 +88,16 @@ impl Rewrite {
     /// Adds a record. `body` is its key, value and headers as encoded.
     pub(crate) fn push(&mut self, offset: i64, timestamp_ms: i64, body: &[u8]) {
         let header = &mut self.header;
-        let (timestamp_delta, offset_delta) =
-            (timestamp_ms.wrapping_sub(header.base_timestamp), offset - header.base_offset);
+        let timestamp_delta = timestamp_ms.wrapping_sub(header.base_timestamp);
+        let offset_delta = offset - header.base_offset;
         let size = size_of::<i8>() + varint::size(timestamp_delta) + varint::size(offset_delta) + body.len();
         varint::put(&mut self.plain, size as i64);
         self.plain.put_i8(0);
         varint::put(&mut self.plain, timestamp_delta);
         varint::put(&mut self.plain, offset_delta);
         self.plain.put_slice(body);
-        (header.last_offset_delta, header.record_count) = (offset_delta as i32, header.record_count + 1);
+        header.last_offset_delta = offset_delta as i32;
+        header.record_count += 1;
         header.max_timestamp = header.max_timestamp.max(timestamp_ms);
     }
 

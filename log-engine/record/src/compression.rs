@@ -203,7 +203,8 @@ type Opened = Result<Box<dyn Pieces>, DecompressError>;
 /// Returns all pieces of the decoder that `open` creates.
 #[cfg(test)]
 fn all(open: fn(Bytes, usize) -> Opened, records: &[u8], size_max: usize) -> Result<Vec<u8>, DecompressError> {
-    let (mut pieces, mut plain) = (open(Bytes::copy_from_slice(records), size_max)?, Vec::new());
+    let mut pieces = open(Bytes::copy_from_slice(records), size_max)?;
+    let mut plain = Vec::new();
     loop {
         let left = size_max - plain.len();
         if !pieces.append_to(&mut plain, left)? {

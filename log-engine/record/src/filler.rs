@@ -21,7 +21,8 @@ pub fn filler(offset: i64, last: i64, leader_epoch: i32) -> Bytes {
     let mut marker = Rewrite::new(Codec::None, leader_epoch, offset, 0);
     marker.push(offset, 0, &COMMIT);
     marker.encode(MARKER, |header| {
-        (header.producer_id, header.producer_epoch) = (PRODUCER_ID, 0);
+        header.producer_id = PRODUCER_ID;
+        header.producer_epoch = 0;
         header.last_offset_delta = i32::try_from(last - offset).unwrap_or(i32::MAX);
     })
 }

@@ -36,7 +36,8 @@ impl Deltas {
         if !(expected..=self.highest).contains(&found) {
             return Err(RecordError::InvalidOffsetDelta { expected, found });
         }
-        (self.lowest, self.highest) = (found.saturating_add(1), self.highest.saturating_add(1));
+        self.lowest = found.saturating_add(1);
+        self.highest = self.highest.saturating_add(1);
         Ok((timestamp_delta, found))
     }
 }
@@ -52,7 +53,8 @@ pub(crate) struct Body<B> {
 impl<B: Input> Body<B> {
     /// Parses the fields from the key on. Allocates nothing.
     pub(crate) fn parse(mut body: Cursor<B>, header_count_max: usize) -> Result<Self, RecordError> {
-        let (key, value) = (body.nullable_bytes("key length")?, body.nullable_bytes("value length")?);
+        let key = body.nullable_bytes("key length")?;
+        let value = body.nullable_bytes("value length")?;
         let header_count = body.count("header count", HEADER_SIZE_MIN)?;
         if header_count > header_count_max {
             return Err(RecordError::TooManyHeaders { header_count_max, found: header_count });

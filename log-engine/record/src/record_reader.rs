@@ -91,7 +91,9 @@ enum Failure {
 impl RecordReader {
     /// Creates a reader of the records from offset `from` on.
     pub fn new(batches: Bytes, from: u64, limits: DecodeLimits) -> Self {
-        let (batches, record_size_max, copied_size_min) = (split_batches(batches), usize::MAX, usize::MAX);
+        let batches = split_batches(batches);
+        let record_size_max = usize::MAX;
+        let copied_size_min = usize::MAX;
         Self { batches, limits, record_size_max, copied_size_min, batch: None, batch_offsets: 0..0, next_offset: from }
     }
 
@@ -131,7 +133,8 @@ impl RecordReader {
                 ReadStep::Undecodable(Undecodable { offsets: from..end, cause })
             }
         };
-        (self.batch, self.batches) = (None, split_batches(Bytes::new()));
+        self.batch = None;
+        self.batches = split_batches(Bytes::new());
         step
     }
 
@@ -150,7 +153,8 @@ impl RecordReader {
             let header = BatchHeader::parse(&batch).map_err(Failure::Batch)?;
             let [start, end] = [header.base_offset, header.next_offset()].map(|offset| offset.max(0).unsigned_abs());
             if end > self.next_offset {
-                (self.batch_offsets, self.next_offset) = (start..end, self.next_offset.max(start));
+                self.batch_offsets = start..end;
+                self.next_offset = self.next_offset.max(start);
                 let reader = BatchReader::new(&batch, &self.limits).map_err(Failure::Batch)?;
                 self.batch = Some(reserve(reader.memory_size()).then_some(reader).ok_or(Failure::Denied)?);
             }

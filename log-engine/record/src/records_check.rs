@@ -52,7 +52,8 @@ impl RecordsCheck {
     ///
     /// The first error that a reader would get.
     pub fn run(mut self) -> Result<Option<RangeInclusive<i64>>, BatchError> {
-        let (mut earliest, mut latest) = (i64::MAX, i64::MIN);
+        let mut earliest = i64::MAX;
+        let mut latest = i64::MIN;
         for index in 0.. {
             let Some(head) = self.reader.next().transpose()? else { break };
             if head.size > self.record_size_max {
@@ -64,7 +65,8 @@ impl RecordsCheck {
                 return Err(BatchError::MalformedRecord { index, source: RecordError::NoKey });
             }
             if head.timestamp_ms != NO_TIMESTAMP {
-                (earliest, latest) = (earliest.min(head.timestamp_ms), latest.max(head.timestamp_ms));
+                earliest = earliest.min(head.timestamp_ms);
+                latest = latest.max(head.timestamp_ms);
             }
         }
         Ok((earliest <= latest).then_some(earliest..=latest))

@@ -51,7 +51,8 @@ fn check(batch: &[u8], limits: &BatchLimits, header: BatchHeader, allowed: i16) 
     // Parsing ignores the flags that a stored batch may have.
     attributes::decode(attributes::of(batch) & !allowed)?;
     if header.has_gaps() {
-        let (expected, found) = (header.record_count - 1, header.last_offset_delta);
+        let expected = header.record_count - 1;
+        let found = header.last_offset_delta;
         return Err(BatchError::InvalidLastOffsetDelta { expected, found });
     }
     let BatchLimits { batch_bytes_max, record_count_max } = *limits;
@@ -81,7 +82,8 @@ pub fn verify_crc(batch: &[u8]) -> Result<(), BatchError> {
     let Some(expected) = head[CRC..].first_chunk() else {
         return Err(truncated);
     };
-    let (expected, found) = (u32::from_be_bytes(*expected), crc32c(&batch[ATTRIBUTES..]));
+    let expected = u32::from_be_bytes(*expected);
+    let found = crc32c(&batch[ATTRIBUTES..]);
     if found != expected {
         return Err(BatchError::CrcMismatch { expected, found });
     }
@@ -90,7 +92,8 @@ pub fn verify_crc(batch: &[u8]) -> Result<(), BatchError> {
 
 /// Checks that `batch` has exactly the size stated in its header, and a valid CRC.
 pub(crate) fn check_intact(batch: &[u8], header: &BatchHeader) -> Result<(), BatchError> {
-    let (expected, found) = (header.total_size(), batch.len());
+    let expected = header.total_size();
+    let found = batch.len();
     if found < expected {
         return Err(BatchError::Truncated { expected, found });
     }

@@ -120,7 +120,8 @@ fn record() -> impl Strategy<Value = Record> {
 
 /// The batch with its records compressed by a codec that our clients do not write.
 fn recompressed(batch: &[u8], codec: Codec) -> Vec<u8> {
-    let (header, records) = (BatchHeader::parse(batch).unwrap(), &batch[HEADER_SIZE..]);
+    let header = BatchHeader::parse(batch).unwrap();
+    let records = &batch[HEADER_SIZE..];
     let records = match codec {
         Codec::Gzip => {
             let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::fast());
@@ -240,7 +241,8 @@ fn a_record_reader_takes_no_more_than_it_has_reserved_whatever_the_size_of_the_b
         let ours = |compression| build(BatchBuilder::new(compression), &record, record_count);
         let foreign = |codec| repaired(recompressed(&ours(Compression::None), codec));
         for batch in [ours(Compression::Lz4), ours(Compression::Zstd), foreign(Codec::Gzip), foreign(Codec::Snappy)] {
-            let (mut reserved, mut count) = (0, 0);
+            let mut reserved = 0;
+            let mut count = 0;
             let (info, end) = measured(|| {
                 let mut reader = RecordReader::new(batch.clone(), 0, DecodeLimits::default());
                 loop {
@@ -304,11 +306,13 @@ fn building_takes_nothing_for_a_record_but_the_growth_of_the_buffer() {
         let counts = |record_count: usize| {
             let roomy = || build(BatchBuilder::with_capacity(compression, 4 << 20), &record, record_count);
             let growing = || build(BatchBuilder::new(compression), &record, record_count);
-            let ((roomy, batch), (growing, _)) = (measured(roomy), measured(growing));
+            let (roomy, batch) = measured(roomy);
+            let (growing, _) = measured(growing);
             assert_eq!(BatchHeader::parse(&batch).unwrap().compression, compression.into());
             (roomy.count_total, growing.count_total)
         };
-        let (small, large) = (counts(100), counts(20_000));
+        let small = counts(100);
+        let large = counts(20_000);
         assert_eq!(small.0, large.0, "{compression}: with room from the start");
         // The buffer doubles each time, so 200 times the size takes eight more allocations.
         assert!(large.1 <= small.1 + 8, "{compression}: {} after {}", large.1, small.1);

@@ -137,7 +137,9 @@ impl Checkpoint {
         }
         let count = |at: usize| u32_at(bytes, at) as usize;
         // Cannot overflow: three 32-bit values times at most 48.
-        let (terms_size, segments_size, state_size) = (count(20) * TERM_SIZE, count(24) * SEGMENT_SIZE, count(28));
+        let terms_size = count(20) * TERM_SIZE;
+        let segments_size = count(24) * SEGMENT_SIZE;
+        let state_size = count(28);
         if bytes.len() != HEAD_SIZE + terms_size + segments_size + state_size + 4 {
             return Err(Damaged("its size does not match its counts"));
         }

@@ -20,14 +20,16 @@ pub(super) fn correction(wanted: u32, checksum: impl Fn(u32) -> u32) -> u32 {
         while difference != 0 {
             let (other, other_field) = &mut basis[difference.ilog2() as usize];
             if *other == 0 {
-                (*other, *other_field) = (difference, field);
+                *other = difference;
+                *other_field = field;
                 break;
             }
             difference ^= *other;
             field ^= *other_field;
         }
     }
-    let (mut difference, mut field) = (wanted ^ zero, 0);
+    let mut difference = wanted ^ zero;
+    let mut field = 0;
     while difference != 0 {
         let (other, other_field) = basis[difference.ilog2() as usize];
         assert_ne!(other, 0, "a CRC notices every burst of 32 bits");

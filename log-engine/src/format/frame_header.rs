@@ -200,7 +200,8 @@ impl FrameHeader {
     /// Like [`FrameHeader::encode`], but binds the frame to a position in a segment. Returns the header's checksum.
     pub(crate) fn encode_at(&self, context: FrameContext, batch_header: &[u8], buffer: &mut BytesMut) -> u32 {
         let FrameContext { salt, previous_checksum, mark, checksum } = context;
-        let (durable_through, durable_position) = (mark.through, mark.position);
+        let durable_through = mark.through;
+        let durable_position = mark.position;
         let header = Self { durable_through, durable_position, previous_checksum, ..*self };
         let Some(checksum) = checksum else { return header.encode(salt, batch_header, buffer) };
         header.encode_with_checksum(salt, batch_header, checksum, buffer);

@@ -57,7 +57,9 @@ impl SparseIndex {
     /// Adds an entry's point, if it is far enough from the last one.
     pub(crate) fn observe(&mut self, point: IndexPoint) {
         let Some(base) = &mut self.base else {
-            (self.base, self.last_position, self.spacing) = (Some(point), point.position, SPACING_MIN);
+            self.base = Some(point);
+            self.last_position = point.position;
+            self.spacing = SPACING_MIN;
             return;
         };
         if point.position < self.last_position + self.spacing {
@@ -105,7 +107,8 @@ impl SparseIndex {
     pub fn last_before(&self, end: u64, is_before: impl Fn(&IndexPoint) -> bool) -> Option<IndexPoint> {
         let holds = |point: &IndexPoint| point.position < end && is_before(point);
         let base = self.base.filter(holds)?;
-        let (mut low, mut high) = (0, self.points.len());
+        let mut low = 0;
+        let mut high = self.points.len();
         while low < high {
             let middle = (low + high) / 2;
             if self.at(middle).as_ref().is_some_and(holds) { low = middle + 1 } else { high = middle }

@@ -108,7 +108,8 @@ impl Chain {
                 _ if previous.number >= links[links.len() - 1].extent.number => None,
                 Head::Sound(header, checksum) if Some((header.replica, header.owner)) == identity => {
                     let mut link = sound_link(*header, *checksum);
-                    (link.extent.end, link.extent.end_checksum) = (previous.end, previous.checksum);
+                    link.extent.end = previous.end;
+                    link.extent.end_checksum = previous.checksum;
                     Some(link)
                 }
                 unusable => {

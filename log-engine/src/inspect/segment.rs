@@ -99,12 +99,14 @@ impl Inspector<'_> {
                     let indexes = extent.base_index..next.map_or(extent.base_index, |(index, _)| index);
                     self.damaged(&segment.path, 0, indexes, &format!("damaged segment header: {reason}"));
                 }
-                let (known, left_out) = (self.totals.damage.len(), self.totals.damage_left_out);
+                let known = self.totals.damage.len();
+                let left_out = self.totals.damage_left_out;
                 self.walk(&*file, extent, ending, &mut segment)?;
                 // A running node may have trimmed the segment, and overwritten its file.
                 if self.totals.damage.len() > known && self.open(&mut segment)?.is_none() {
                     self.totals.damage.truncate(known);
-                    (self.totals.damage_left_out, self.totals.tail) = (left_out, Tail::Clean);
+                    self.totals.damage_left_out = left_out;
+                    self.totals.tail = Tail::Clean;
                     return Ok(None);
                 }
                 self.side_damage(&segment);

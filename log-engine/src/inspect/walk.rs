@@ -57,15 +57,20 @@ impl Inspector<'_> {
         ending: Ending,
         segment: &mut SegmentInspection,
     ) -> io::Result<()> {
-        let (size, path) = (segment.file_bytes, segment.path.clone());
+        let size = segment.file_bytes;
+        let path = segment.path.clone();
         let limit = if let Ending::Sealed { .. } = ending { extent.end.min(size) } else { size };
         let end_index = if let Ending::Sealed { index, .. } = ending { index } else { u64::MAX };
         let bounded = SegmentExtent { end: limit, ..*extent };
         let verify = self.options.verify || ending == Ending::Open;
         let mut walk = Walk::new((file, &path), &bounded, None, u64::MAX, u64::MAX, CHUNK);
-        let (mut looks, mut sound, mut end, mut time_ms) = (0, true, None, extent.base_time_ms);
+        let mut looks = 0;
+        let mut sound = true;
+        let mut end = None;
+        let mut time_ms = extent.base_time_ms;
         loop {
-            let (position, index) = (walk.position, walk.index);
+            let position = walk.position;
+            let index = walk.index;
             let (found, error) = match step(&mut walk, verify) {
                 Step::End => break,
                 Step::Frame(found, payload) => {

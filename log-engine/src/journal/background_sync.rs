@@ -141,7 +141,8 @@ impl PendingRounds {
         options: &Arc<JournalOptions>,
     ) -> Option<Result<Work, RecvTimeoutError>> {
         let step = (self.within / u32::try_from(self.touched.len()).unwrap_or(u32::MAX).max(1)).min(STEP_MAX);
-        let (mut due, mut came) = (Instant::now(), None);
+        let mut due = Instant::now();
+        let mut came = None;
         let (running, finished) = channel::<()>();
         for touched in self.touched.iter().filter(|touched| touched.file.synced_to() < touched.end) {
             if came.is_none() {
@@ -149,7 +150,9 @@ impl PendingRounds {
                 came = Some(waited).filter(|waited| !matches!(waited, Err(RecvTimeoutError::Timeout)));
                 due += step;
             }
-            let (touched, options, running) = (touched.clone(), options.clone(), running.clone());
+            let touched = touched.clone();
+            let options = options.clone();
+            let running = running.clone();
             pool.spawn(move || {
                 touched.is_settled(&options);
                 drop((touched, running));
@@ -189,7 +192,8 @@ impl BackgroundSync {
             contents: Mutex::default(),
         };
         let status = Arc::new(status);
-        let (shared, options) = (status.clone(), Arc::new(options.clone()));
+        let shared = status.clone();
+        let options = Arc::new(options.clone());
         let thread =
             std::thread::Builder::new().name("log-settler".into()).spawn(move || run(&receiver, &shared, &options))?;
         Ok(Self { work, status, thread })
@@ -223,8 +227,10 @@ impl BackgroundSync {
 fn run(work: &Receiver<Work>, status: &JournalStatus, options: &Arc<JournalOptions>) {
     // If a segment cannot be synced, the next startup needs its rounds and all later ones. Until then, the rounds keep
     // its log in memory, so that it cannot be reopened without the lost bytes.
-    let (mut unsettled, mut closed) = (VecDeque::<PendingRounds>::new(), Vec::new());
-    let (mut came, pool) = (None, Pool::new("log-settler", SYNCS_MAX));
+    let mut unsettled = VecDeque::<PendingRounds>::new();
+    let mut closed = Vec::new();
+    let mut came = None;
+    let pool = Pool::new("log-settler", SYNCS_MAX);
     loop {
         let next = came.take().unwrap_or_else(|| match unsettled.is_empty() && closed.is_empty() {
             true => work.recv().map_err(Into::into),

@@ -189,8 +189,10 @@ mod tests {
             assert_eq!(RoundHead::decode(&bytes, 5), None);
         }
         for at in 0..HEAD_SIZE {
-            let (mut current, mut file) = (current.encode(), encode_file_head(5));
-            (current[at], file[at]) = (current[at] ^ 1, file[at] ^ 1);
+            let mut current = current.encode();
+            let mut file = encode_file_head(5);
+            current[at] ^= 1;
+            file[at] ^= 1;
             assert!(Current::decode(&current).is_err() && decode_file_head(&file).is_err());
         }
     }

@@ -151,7 +151,8 @@ impl Journals {
             return Ok(());
         }
         let writes = recover::collect_all(&*self.vfs, &self.directory, self.current)?;
-        let (root, mut result) = (self.directory.parent().unwrap_or(&self.directory), Ok(()));
+        let root = self.directory.parent().unwrap_or(&self.directory);
+        let mut result = Ok(());
         for (file, log) in failed {
             let writes = writes.get(log.directory.strip_prefix(root).map_err(io::Error::other)?);
             match replay::replay_closed(&*self.vfs, &log.directory, writes.map_or(&[], Vec::as_slice)) {

@@ -74,7 +74,8 @@ impl JournalFile {
         }
         let salt = decode_file_head(&self.read(0, HEAD_SIZE)?)
             .map_err(|failure| unusable(&self.path, &failure, self.advice))?;
-        let (mut rounds, mut unreadable) = (BTreeMap::new(), Vec::new());
+        let mut rounds = BTreeMap::new();
+        let mut unreadable = Vec::new();
         let mut position = PAGE;
         while position + ROUND_HEAD_SIZE as u64 <= size {
             let found = self.sound_round(position, size, salt).unwrap_or_else(|error| {

@@ -35,7 +35,8 @@ pub struct JournalRecovery {
 /// If the file system fails, if the disk of the logs is not mounted, or if the journal is damaged, or missing despite
 /// `must_exist`. The journal is then left unchanged.
 pub fn recover_journal(options: &JournalOptions) -> io::Result<JournalRecovery> {
-    let (vfs, directory) = (&*options.vfs, &*options.directory);
+    let vfs = &*options.vfs;
+    let directory = &*options.directory;
     let found = if vfs.directory_exists(directory) { read_current(vfs, directory)? } else { None };
     let Some(current) = found else {
         return match options.must_exist {

@@ -90,7 +90,8 @@ pub(super) fn replay(vfs: &dyn Vfs, root: &Path, logs: &[(PathBuf, Vec<Journaled
         let mine = work();
         let theirs = helpers.into_iter().map(|helper| helper.join().unwrap_or_else(|panic| resume_unwind(panic)));
         theirs.fold(mine, |all, more| {
-            let (mut all, more) = (all?, more?);
+            let mut all = all?;
+            let more = more?;
             all.recovery.logs += more.recovery.logs;
             all.recovery.bytes += more.recovery.bytes;
             all.refused.extend(more.refused);

@@ -225,7 +225,8 @@ impl Journal {
             self.write_round(&[], counters)?;
         }
         self.hand_over();
-        (self.region, self.turn) = (next, self.turn + 1);
+        self.region = next;
+        self.turn += 1;
         self.position = PAGE + next as u64 * self.region_bytes;
         Ok(true)
     }
@@ -273,13 +274,16 @@ impl Journal {
             }
             self.filled = self.next;
         }
-        (self.position, self.next, self.recorded_needed_from) = (end, self.next + 1, needed_from);
+        self.position = end;
+        self.next += 1;
+        self.recorded_needed_from = needed_from;
         Ok(())
     }
 
     fn encode(&self, pieces: &[Piece<'_>]) -> Vec<Bytes> {
         let capacity = pieces.iter().map(|piece| (self.size(piece) as usize).min(COPIED_BELOW)).sum();
-        let (mut body, mut copied) = (Vec::new(), BytesMut::with_capacity(capacity));
+        let mut body = Vec::new();
+        let mut copied = BytesMut::with_capacity(capacity);
         for piece in pieces {
             let path = self.admission.log_path(piece.log).unwrap_or_default();
             let head = PieceHead {

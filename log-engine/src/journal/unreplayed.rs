@@ -72,8 +72,10 @@ pub(crate) fn retry_replay(options: &JournalOptions) -> io::Result<()> {
 
 /// Discards the writes of logs that were removed or have lost their marker, as the next startup would.
 pub(crate) fn discard_obsolete(options: &JournalOptions) -> io::Result<()> {
-    let (vfs, directory) = (&*options.vfs, &*options.directory);
-    let (root, logs) = (directory.parent().unwrap_or(directory), read_all(vfs, directory)?);
+    let vfs = &*options.vfs;
+    let directory = &*options.directory;
+    let root = directory.parent().unwrap_or(directory);
+    let logs = read_all(vfs, directory)?;
     let marked = logs.iter().filter(|(log, _)| is_marked(vfs, &root.join(log)));
     let needed: Vec<_> = marked.map(|(log, kept)| (&**log, &**kept)).collect();
     if needed.len() == logs.len() {
@@ -121,7 +123,8 @@ struct Rounds<'a> {
 
 impl Rounds<'_> {
     fn push(&mut self, log: &Path, kept: &JournaledWrite) -> io::Result<()> {
-        let (path, bytes) = (log.as_os_str().as_bytes(), kept.read()?);
+        let path = log.as_os_str().as_bytes();
+        let bytes = kept.read()?;
         let JournaledWrite { segment, position, .. } = *kept;
         let head = PieceHead { segment, position, path_bytes: path.len() as u32, bytes: kept.bytes };
         [&head.encode()[..], path, &bytes[..]].iter().for_each(|part| self.pieces.extend_from_slice(part));
@@ -129,12 +132,14 @@ impl Rounds<'_> {
     }
 
     fn write(&mut self) -> io::Result<()> {
-        let (bytes, checksum) = (self.pieces.len() as u32, crc32c(&self.pieces));
+        let bytes = self.pieces.len() as u32;
+        let checksum = crc32c(&self.pieces);
         let round = RoundHead { salt: self.salt, number: self.number, needed_from: 1, bytes, checksum };
         let mut whole = [&round.encode()[..], &self.pieces[..]].concat();
         whole.resize(round.size() as usize, 0);
         self.file.write_all_at(&[IoSlice::new(&whole)], self.position)?;
-        (self.position, self.number) = (self.position + round.size(), self.number + 1);
+        self.position += round.size();
+        self.number += 1;
         self.pieces.clear();
         Ok(())
     }

@@ -43,7 +43,8 @@ impl Log {
         }
         // A repair that began before the trim may still write a copy of its segment.
         let (Some(_no_repair), Some(_work)) = (log.try_repairing(), log.work()) else { return Ok(false) };
-        let (vfs, directory) = (&*log.vfs, &*log.directory);
+        let vfs = &*log.vfs;
+        let directory = &*log.directory;
         let listing = Listing::read(vfs, directory)?;
         let numbers: Vec<u64> = listing.segments.range(..first.number).copied().collect();
         if !numbers.is_empty() {

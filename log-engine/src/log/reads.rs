@@ -141,7 +141,9 @@ impl Log {
         let mut walk = Walk::new((&*handle, &file.path), extent, point, from, max, LOOKUP_CHUNK);
         while let Some(found) = walk.find()? {
             walk.skip(&found);
-            (end.position, end.checksum, end.time_ms) = (walk.position, found.header.checksum, found.time_ms);
+            end.position = walk.position;
+            end.checksum = found.header.checksum;
+            end.time_ms = found.time_ms;
             offset = walk.offset;
         }
         if walk.index != from {

@@ -117,15 +117,20 @@ impl<'a> Walk<'a> {
         loop {
             let start = self.log_start.unwrap_or_default();
             if self.log_start.is_some() && self.index == start.index {
-                (self.offset, self.offset_is_known) = (start.offset, true);
+                self.offset = start.offset;
+                self.offset_is_known = true;
             }
             let error = match self.frame() {
                 Err(error @ ReadError::Damaged { .. }) if self.index < start.index => error,
                 other => return other,
             };
-            let (position, index, checksum) = (self.position, self.index, self.checksum);
+            let position = self.position;
+            let index = self.index;
+            let checksum = self.checksum;
             if !self.resynchronise()? || self.index > start.index {
-                (self.position, self.index, self.checksum) = (position, index, checksum);
+                self.position = position;
+                self.index = index;
+                self.checksum = checksum;
                 self.forget();
                 return Err(error);
             }
@@ -198,7 +203,8 @@ impl<'a> Walk<'a> {
         self.pass(&found.header);
         if found.header.kind.is_entry() {
             self.index += 1;
-            (self.offset, self.time_ms) = (found.next_offset, found.time_ms);
+            self.offset = found.next_offset;
+            self.time_ms = found.time_ms;
             self.offset_is_known |= found.batch.is_some() && !found.header.rejected;
         }
     }
@@ -274,7 +280,8 @@ impl<'a> Walk<'a> {
                 {
                     self.position = position + at as u64;
                     self.buffer = buffer.slice(at..);
-                    (self.index, self.checksum) = (header.index, None);
+                    self.index = header.index;
+                    self.checksum = None;
                     return Ok(true);
                 }
             }

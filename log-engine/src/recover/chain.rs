@@ -199,7 +199,8 @@ pub(crate) fn read_header(
     let handle = vfs.open(&path).map_err(at(&path))?;
     let size = handle.size().map_err(at(&path))?;
     let Some(decoded) = decode_header(&*handle, size).map_err(at(&path))? else { return Ok(None) };
-    let (replica, owner) = (options.replica, options.owner);
+    let replica = options.replica;
+    let owner = options.owner;
     match decoded {
         Ok((header, _)) if header.number != number || header.replica != replica => {
             let reason = format!(

@@ -65,7 +65,8 @@ pub(crate) fn open(
     let Examined { chain, before, base_index, mut segments, scans, scan } =
         examine(&*vfs, directory, options, &listing, recovery)?;
     // From here on, only the file system can make the open fail.
-    let (mut torn_bytes, mut rewritten_bytes) = (0, 0);
+    let mut torn_bytes = 0;
+    let mut rewritten_bytes = 0;
     if let (Some(newest), Some(scanned)) = (segments.last_mut(), scans.last()) {
         let path = FileKind::Segment.path(directory, newest.header.number);
         (torn_bytes, rewritten_bytes) = rewrite_tail(&*newest.handle, newest.size, scanned).map_err(at(&path))?;
@@ -145,7 +146,9 @@ pub(super) fn examine(
     let base_index = found.scanned.first().map_or(0, |first| first.header.base_index);
     if let Some(checkpoint) = &found.checkpoint {
         let first = found.scanned[0].header;
-        (scan.next_index, scan.end_offset, scan.time_ms) = (first.base_index, first.base_offset, first.base_time_ms);
+        scan.next_index = first.base_index;
+        scan.end_offset = first.base_offset;
+        scan.time_ms = first.base_time_ms;
         scan.terms.clone_from(&checkpoint.terms);
         let refused = |reason| OpenError::Contradiction { path: directory.to_owned(), reason };
         recovery.restore(base_index, checkpoint.state.clone()).map_err(refused)?;
@@ -292,9 +295,11 @@ fn assemble(
     let mut index = SparseIndex::default();
     let mut newest = None;
     for (found, scanned) in found.into_iter().zip(scans) {
-        let (end, end_checksum) = (scanned.end, scanned.end_checksum);
+        let end = scanned.end;
+        let end_checksum = scanned.end_checksum;
         segments.push(segment(SegmentExtent { end, end_checksum, ..extent_of(&found.header, found.checksum) }));
-        (index, newest) = (scanned.index, Some((found.handle, found.size)));
+        index = scanned.index;
+        newest = Some((found.handle, found.size));
     }
     // Only the newest segment stays open for writing.
     if let (Some((handle, size)), Some(segment)) = (newest, segments.last()) {

@@ -69,7 +69,9 @@ impl Gap {
                 Err(error) => return Err(unread(path, error)),
             }
         }
-        let (start, index, checksum) = (walk.position, walk.index, walk.checksum());
+        let start = walk.position;
+        let index = walk.index;
+        let checksum = walk.checksum();
         let end_checksum = Self::resynchronise(walk, target)?;
         let end_index = if end_checksum.is_some() { walk.index } else { target.end_index };
         Ok(Some(Self {

@@ -39,7 +39,9 @@ impl Install {
 
     fn install(&self) -> Result<(), RepairError> {
         let Self { log, target, index, .. } = self;
-        let (vfs, directory, file) = (&*log.vfs, &*log.directory, &target.file);
+        let vfs = &*log.vfs;
+        let directory = &*log.directory;
+        let file = &target.file;
         let Some(_work) = log.work().filter(|_| target.is_current(&log.lock())) else {
             return Err(target.outdated());
         };

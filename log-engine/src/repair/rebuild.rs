@@ -81,7 +81,9 @@ impl<'a> Rebuild<'a, '_> {
     }
 
     fn push(&mut self, part: Bytes) -> Result<(), RepairError> {
-        let (path, log, target) = (self.path, self.log, self.target);
+        let path = self.path;
+        let log = self.log;
+        let target = self.target;
         let sink = self.sink()?;
         let _work = log.work().ok_or_else(|| target.outdated())?;
         sink.push(part).map_err(at(path))
@@ -105,7 +107,8 @@ impl<'a> Rebuild<'a, '_> {
     fn fill(&mut self, gap: &Gap, mut offset: u64) -> Result<u64, RepairError> {
         let mut next = gap.indexes.start;
         if next < self.target.first.index && !gap.indexes.is_empty() {
-            (next, offset) = (self.target.first.index, self.target.first.offset);
+            next = self.target.first.index;
+            offset = self.target.first.offset;
             self.push_lost_front(gap, next, offset)?;
         }
         let mut checksum = gap.previous_checksum;
@@ -138,7 +141,8 @@ impl<'a> Rebuild<'a, '_> {
     /// Writes zeros for the part of a gap before the start of the log, which stays lost. To know how long that part is,
     /// fetches all later entries of the gap again and adds up their sizes.
     fn push_lost_front(&mut self, gap: &Gap, first: u64, mut offset: u64) -> Result<(), RepairError> {
-        let (mut next, mut size) = (first, 0);
+        let mut next = first;
+        let mut size = 0;
         while next < gap.indexes.end {
             for frame in self.fetch(next..gap.indexes.end)? {
                 offset = self.check(&frame, next..gap.indexes.end, offset)?;
@@ -152,7 +156,10 @@ impl<'a> Rebuild<'a, '_> {
         let Some(front) = front else {
             return Err(self.misfit(gap, format!("the entries starting at log index {first} occupy {size} bytes")));
         };
-        let (end, path, log, target) = (gap.positions.start + front, self.path, self.log, self.target);
+        let end = gap.positions.start + front;
+        let path = self.path;
+        let log = self.log;
+        let target = self.target;
         let sink = self.sink()?;
         let _work = log.work().ok_or_else(|| target.outdated())?;
         sink.push_zeros_to(end).map_err(at(path))
@@ -238,7 +245,8 @@ impl<'a> Rebuild<'a, '_> {
     }
 
     fn misfit(&self, gap: &Gap, reason: String) -> RepairError {
-        let (positions, indexes) = (gap.positions.clone(), gap.indexes.clone());
+        let positions = gap.positions.clone();
+        let indexes = gap.indexes.clone();
         RepairError::Misfit { path: self.target.file.path.clone(), positions, indexes, reason }
     }
 }

@@ -42,7 +42,8 @@ impl Target {
     pub(super) fn find(log: &Shared, number: u64) -> Result<Self, RepairError> {
         let state = log.lock();
         let at = chain_position(&state, number).ok_or(RepairError::NotFinished { segment: number })?;
-        let (segment, next) = (&state.segments[at], state.segments[at + 1].extent);
+        let segment = &state.segments[at];
+        let next = state.segments[at + 1].extent;
         let extent = segment.extent;
         let begin = LogStart { index: extent.base_index, term: 0, offset: extent.base_offset };
         let previous = at.checked_sub(1).map(|before| state.segments[before].extent);
@@ -66,7 +67,8 @@ impl Target {
     /// Returns true if the log still has the segment as it was when the repair began.
     pub(super) fn is_current(&self, state: &State) -> bool {
         chain_position(state, self.extent.number).is_some_and(|at| {
-            let (segment, next) = (&state.segments[at], &state.segments[at + 1]);
+            let segment = &state.segments[at];
+            let next = &state.segments[at + 1];
             Arc::ptr_eq(&segment.file, &self.file)
                 && segment.extent == self.extent
                 && next.extent.number == self.successor

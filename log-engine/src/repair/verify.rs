@@ -56,7 +56,8 @@ pub(super) fn verify(log: &Shared, target: &Target, file: &dyn VfsFile) -> Resul
 
 /// Checks an entry against the log.
 fn check(log: &Shared, target: &Target, found: &Found, offset_is_known: bool) -> Result<(), String> {
-    let (index, term) = (found.header.index, found.header.term);
+    let index = found.header.index;
+    let term = found.header.term;
     let state = log.lock();
     let expected = state.term_of(index);
     // The log does not know the terms of trimmed entries.

@@ -99,7 +99,8 @@ impl ActiveFile {
 
 impl VfsFile for ActiveFile {
     fn write_all_at(&self, slices: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        let (stale_end, mut buffer) = (self.stale_end.lock(), self.buffer.lock());
+        let stale_end = self.stale_end.lock();
+        let mut buffer = self.buffer.lock();
         let end = position + slices.iter().map(|slice| slice.len() as u64).sum::<u64>();
         // Before it overwrites a part of a block, the kernel would have to read the block.
         let padding = end.next_multiple_of(BLOCK_BYTES).min(*stale_end).saturating_sub(end) as usize;

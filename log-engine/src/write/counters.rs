@@ -125,7 +125,8 @@ mod tests {
 
     #[test]
     fn a_busy_disk_is_not_taken_for_a_slow_one() {
-        let (counters, mut now) = (Counters::default(), Instant::now());
+        let counters = Counters::default();
+        let mut now = Instant::now();
         let mut after_syncs = |count, us| {
             for _ in 0..count {
                 now += Duration::from_millis(1);

@@ -67,7 +67,9 @@ impl Dirty {
             self.file.number == next.file.number && self.end == next.position,
             "a log's writes are adjacent between rolls"
         );
-        (self.end, self.mark, self.ends_with_mark) = (next.end, next.mark, next.ends_with_mark);
+        self.end = next.end;
+        self.mark = next.mark;
+        self.ends_with_mark = next.ends_with_mark;
         self.parts.extend(next.parts);
         self.done.extend(next.done);
     }

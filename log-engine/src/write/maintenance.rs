@@ -100,7 +100,8 @@ impl Drop for Maintenance {
 }
 
 fn run(jobs: &Receiver<MaintenanceJob>) {
-    let (mut recycling, mut checked) = (RecyclingLogs::new(), Instant::now());
+    let mut recycling = RecyclingLogs::new();
+    let mut checked = Instant::now();
     loop {
         if checked.elapsed() >= EXPIRY_INTERVAL {
             recycling.retain(|_, log| log.upgrade().is_some_and(|log| expire(&log)));

@@ -78,8 +78,8 @@ pub(super) struct Writer {
 impl Writer {
     pub(super) fn new(queue: Arc<Queue>, journal: Option<Journal>, syncs: Arc<Syncs>, counters: Arc<Counters>) -> Self {
         let (admission, journal) = journal.map(|journal| (journal.admission().clone(), Box::new(journal))).unzip();
-        let (rolls, commits) = (Pool::new("log-roll", ROLLS_MAX), Pool::new("log-commit", 1));
-        let (ready, waiting, stalled, retries, next, committing, joined) = Default::default();
+        let rolls = Pool::new("log-roll", ROLLS_MAX);
+        let commits = Pool::new("log-commit", 1);
         Self {
             queue,
             admission,
@@ -88,23 +88,26 @@ impl Writer {
             rolls,
             commits,
             counters,
-            ready,
-            waiting,
-            stalled,
-            retries,
+            ready: Default::default(),
+            waiting: Default::default(),
+            stalled: Default::default(),
+            retries: Default::default(),
             postponed: BTreeMap::new(),
             postponed_until: None,
-            next,
-            committing,
-            joined,
+            next: Default::default(),
+            committing: Default::default(),
+            joined: Default::default(),
         }
     }
 
     pub(super) fn run(mut self) {
         let _guard = AbortOnPanic;
         // `is_settled` is true if all segments were synced when the journal was closed.
-        let (mut begin, mut is_settled, mut is_stopping) = (None, true, false);
-        let (mut is_replacing, mut ended) = (false, Vec::new());
+        let mut begin = None;
+        let mut is_settled = true;
+        let mut is_stopping = false;
+        let mut is_replacing = false;
+        let mut ended = Vec::new();
         while !(is_stopping && self.ready.is_empty() && self.waiting.is_empty() && self.committing.is_empty()) {
             let jobs = self.queue.drain(self.pause(), begin.take());
             let began = Instant::now();
@@ -197,7 +200,9 @@ impl Writer {
         if let Some(journal) = self.admission.as_ref().filter(|_| !roll.dropped.is_empty()) {
             journal.status.contents().note_truncation(&roll.log.directory);
         }
-        let (log, queue, counters) = (roll.log.id, self.queue.clone(), self.counters.clone());
+        let log = roll.log.id;
+        let queue = self.queue.clone();
+        let counters = self.counters.clone();
         self.rolls.spawn(move || queue.push(roll.run(&counters).map_or(Job::Resume(log), Job::Stalled)));
     }
 
@@ -276,11 +281,15 @@ impl Writer {
 
     /// Commits the round that `began`, or has another thread do so. Returns the earliest start of the next one.
     fn commit(&mut self, began: Instant, may_delegate: bool) -> Option<Instant> {
-        let (commit, joined) = (take(&mut self.next), take(&mut self.joined));
-        let (has_writes, mut journal) = (!commit.writes.is_empty(), self.journal.take()?);
+        let commit = take(&mut self.next);
+        let joined = take(&mut self.joined);
+        let has_writes = !commit.writes.is_empty();
+        let mut journal = self.journal.take()?;
         if has_writes && may_delegate && self.counters.sync_latency() >= journal.round_interval() {
             self.committing = commit.logs().collect();
-            let (queue, syncs, counters) = (self.queue.clone(), self.syncs.clone(), self.counters.clone());
+            let queue = self.queue.clone();
+            let syncs = self.syncs.clone();
+            let counters = self.counters.clone();
             self.commits.spawn(move || {
                 commit.run(&mut journal, &syncs, &counters);
                 queue.push(Job::Committed(journal));

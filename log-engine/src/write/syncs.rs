@@ -43,7 +43,8 @@ impl Syncs {
 
     /// Syncs and completes a write. If the write has failed, its log is poisoned, and it completes with that failure.
     pub(super) fn add(self: &Arc<Self>, written: Dirty) {
-        let (log, mut logs) = (written.log.id, self.logs.lock());
+        let log = written.log.id;
+        let mut logs = self.logs.lock();
         let is_running = logs.contains_key(&log);
         logs.entry(log).or_default().written.push(written);
         drop(logs);

@@ -60,7 +60,8 @@ const CUTS: &[Option<PowerCut>] = &[
 ];
 
 fn four_frames(model: &Model, term: u64) -> Vec<quorate_log_engine::Frame> {
-    let (index, offset) = (model.frames().len() as u64, model.end_offset());
+    let index = model.frames().len() as u64;
+    let offset = model.end_offset();
     vec![
         batch(term, index, offset, 2, true),
         batch(term, index + 1, offset + 2, 1, false),
@@ -138,7 +139,8 @@ fn run(fixture: &mut Fixture, model: &mut Model, changes: u64) -> bool {
 fn a_crash_at_any_change_of_the_disk_loses_nothing_acknowledged() {
     for cut in CUTS {
         for changes in 0.. {
-            let (mut fixture, mut model) = (Fixture::closed(700), Model::default());
+            let mut fixture = Fixture::closed(700);
+            let mut model = Model::default();
             let finished = run(&mut fixture, &mut model, changes);
             if let Some(cut) = cut {
                 fixture.disk.power_cut(*cut);
@@ -167,7 +169,8 @@ fn a_crash_at_any_change_of_the_disk_loses_nothing_acknowledged() {
 #[test]
 fn a_failed_sync_poisons_the_log_and_a_reopened_one_writes_the_lost_pages_again() {
     for steps in 0..WORKLOAD.len() {
-        let (mut fixture, mut model) = (Fixture::new(700), Model::default());
+        let mut fixture = Fixture::new(700);
+        let mut model = Model::default();
         for (at, next) in WORKLOAD[..steps].iter().enumerate().filter(|(_, next)| !matches!(next, Reopen)) {
             step(&mut fixture, &mut model, *next, at as u64 + 1).unwrap();
         }

@@ -7,7 +7,8 @@ use crate::support::{Disk, Fixture, Model, PowerCut, batch, command};
 /// Appends entries of all kinds, one at a time.
 fn append(fixture: &Fixture, model: &mut Model, term: u64, count: u64) {
     for _ in 0..count {
-        let (index, offset) = (model.frames().len() as u64, model.end_offset());
+        let index = model.frames().len() as u64;
+        let offset = model.end_offset();
         let frame = match index % 4 {
             1 => command(term, index, offset, "a command"),
             2 => batch(term, index, offset, 1, false),
@@ -20,7 +21,8 @@ fn append(fixture: &Fixture, model: &mut Model, term: u64, count: u64) {
 
 /// A log of several segments, one of them truncated. The durable mark of its last frame covers everything before.
 fn marked() -> (Fixture, Model) {
-    let (mut fixture, mut model) = (Fixture::new(900), Model::default());
+    let mut fixture = Fixture::new(900);
+    let mut model = Model::default();
     fixture.vote(model.vote(), 3).unwrap();
     append(&fixture, &mut model, 1, 9);
     fixture.log().truncate_after(Some(2)).unwrap();
@@ -39,7 +41,9 @@ fn marked() -> (Fixture, Model) {
 fn a_flipped_byte_anywhere_is_refused_cut_or_found_by_the_read() {
     let (mut fixture, model) = marked();
     let contents = fixture.disk.contents();
-    let (mut refused, mut cut, mut unread) = (0, 0, 0);
+    let mut refused = 0;
+    let mut cut = 0;
+    let mut unread = 0;
     for (path, bytes) in &contents {
         for at in 0..bytes.len() {
             for mask in [0x01, 0xff] {
@@ -124,7 +128,8 @@ fn a_sound_frame_of_another_history_does_not_join_the_chain() {
         fixture.close();
         fixture
     };
-    let (mut fixture, other) = (log("one"), log("two"));
+    let mut fixture = log("one");
+    let other = log("two");
     let path = fixture.newest_segment();
     let stale = other.disk.bytes(&path);
     fixture.disk.damage(&path, |bytes| {

@@ -44,7 +44,8 @@ fn rolled() -> Fixture {
     let mut fixture = Fixture::new(900);
     fixture.vote(1, 7).unwrap();
     (0..9).for_each(|_| drop(fixture.append_batches(1, 1)));
-    let (index, offset) = (fixture.log().next_index(), fixture.log().end_offset());
+    let index = fixture.log().next_index();
+    let offset = fixture.log().end_offset();
     fixture.append(vec![batch(1, index, offset, 2, false), command(2, index + 1, offset, "a command")]).unwrap();
     fixture.barrier();
     fixture.log().mark_if_idle();
@@ -79,7 +80,8 @@ fn a_sound_log_is_told_whole() {
         let (active, sealed) = chain.split_last().unwrap();
         assert_eq!((active.state, active.index.clone()), (SegmentState::Active, SideFile::Absent));
         for (segment, next) in sealed.iter().zip(&chain[1..]) {
-            let (span, previous) = (segment.span.unwrap(), next.header.unwrap().previous.unwrap());
+            let span = segment.span.unwrap();
+            let previous = next.header.unwrap().previous.unwrap();
             assert_eq!(segment.state, SegmentState::Sealed);
             assert_eq!((span.end_index, span.end_position), (next.header.unwrap().base_index, previous.end));
             assert_eq!(
@@ -326,7 +328,8 @@ fn another_format_is_named() {
 #[test]
 fn an_open_log_can_be_looked_at_while_it_is_written() {
     let mut fixture = Fixture::closed(20_000);
-    let (vfs, writing) = (fixture.disk.vfs(), AtomicBool::new(true));
+    let vfs = fixture.disk.vfs();
+    let writing = AtomicBool::new(true);
     fixture.open_on(vfs.clone()).unwrap();
     let write = |fixture: &Fixture| {
         for round in 0..60 {

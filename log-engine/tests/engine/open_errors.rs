@@ -129,7 +129,7 @@ fn the_real_file_system_keeps_a_log() {
         quorate_log_engine::Log::open(&fixture.engine, vfs, &path, &options, &mut Visited::default())
     };
     assert!(matches!(open(true), Err(OpenError::Lost { .. })));
-    let (mut fixture, open) = (Fixture::closed(100_000), open);
+    let mut fixture = Fixture::closed(100_000);
     fixture.opened = Some(open(false).unwrap());
     let mut frames = fixture.append_batches(1, 900);
     fixture.log().truncate_after(Some(600)).unwrap();

@@ -9,7 +9,8 @@ const FRAME_OVERHEAD: usize = 150;
 
 /// Forty entries of all kinds on stable storage, only a few of them in memory.
 fn evicted(cache_bytes: usize) -> (Fixture, Model) {
-    let (mut fixture, mut model) = (Fixture::closed(1_500), Model::default());
+    let mut fixture = Fixture::closed(1_500);
+    let mut model = Model::default();
     fixture.engine = engine(cache_bytes);
     fixture.open().unwrap();
     for index in 0..40 {
@@ -76,14 +77,16 @@ fn only_followers_and_the_scrubber_evict_from_the_page_cache() {
         assert_eq!(fixture.read_all().unwrap().len(), 30);
         let given_up = || fixture.disk.bytes_given_up(&fixture.newest_segment());
         assert!(evicted.contains(&given_up()), "{} bytes of 3 MB", given_up());
-        let (before, scrubbed) = (given_up(), fixture.log().scrub().bytes);
+        let before = given_up();
+        let scrubbed = fixture.log().scrub().bytes;
         assert_eq!(given_up() - before, 2 * scrubbed, "before and after it reads");
     }
 }
 
 #[test]
 fn frames_read_back_do_not_hold_on_to_more_than_twice_their_size() {
-    let (mut fixture, mut model) = (Fixture::closed(64 << 20), Model::default());
+    let mut fixture = Fixture::closed(64 << 20);
+    let mut model = Model::default();
     fixture.engine = engine(0);
     fixture.open().unwrap();
     let large = "x".repeat(100_000);
@@ -93,7 +96,8 @@ fn frames_read_back_do_not_hold_on_to_more_than_twice_their_size() {
         fixture.append(vec![frame]).unwrap();
     }
     let read = |bytes_max| fixture.read(ReadStart::Index(0), 40, bytes_max).unwrap().0;
-    let (few, many) = (read(1), read(2 << 20));
+    let few = read(1);
+    let many = read(2 << 20);
     assert!(few.len() == 1 && few[0].payload.is_unique(), "memory of its own");
     assert!(many.len() > 20 && !many[1].payload.is_unique(), "many share what was read at once, and are not copied");
     assert_eq!(many.iter().map(image).collect::<Vec<_>>(), model.frames()[..many.len()]);

@@ -67,7 +67,8 @@ fn the_room_of_a_file_system_is_told() {
 
 #[test]
 fn a_deleted_segment_shrinks_unless_it_has_another_name() {
-    let (directory, size) = (tempfile::tempdir().unwrap(), 9 << 20);
+    let directory = tempfile::tempdir().unwrap();
+    let size = 9 << 20;
     let paths =
         ["0.journal", "00000000000000000001.log", "00000000000000000002.log"].map(|name| directory.path().join(name));
     let files = paths.each_ref().map(|path| RealVfs.create(path).unwrap());

@@ -71,7 +71,8 @@ struct Recorded {
 }
 
 fn four_frames(model: &Model, term: u64) -> Vec<quorate_log_engine::Frame> {
-    let (index, offset) = (model.frames().len() as u64, model.end_offset());
+    let index = model.frames().len() as u64;
+    let offset = model.end_offset();
     vec![
         batch(term, index, offset, 2, true),
         batch(term, index + 1, offset + 2, 1, false),
@@ -276,7 +277,8 @@ fn each_kind_of_sync_is_needed_with_a_journal() {
 
 /// A log of several segments whose first entries were trimmed and exist only in a checkpoint. All work on it is done.
 fn trimmed() -> (Fixture, Model) {
-    let (fixture, mut model) = (Fixture::new(700), Model::default());
+    let fixture = Fixture::new(700);
+    let mut model = Model::default();
     for term in 1..8 {
         let frames = four_frames(&model, term);
         model.append(&frames);
@@ -304,7 +306,8 @@ fn a_checkpoint_is_on_stable_storage_before_what_it_stands_for_goes() {
 
 #[test]
 fn names_that_a_dead_process_left_unsynced_are_made_durable_by_the_open() {
-    let (mut fixture, mut model) = (Fixture::new(700), Model::default());
+    let mut fixture = Fixture::new(700);
+    let mut model = Model::default();
     fixture.disk.ignore_syncs(Filter::on(OperationKind::SyncDirectory));
     for term in 1..6 {
         let frames = four_frames(&model, term);

@@ -25,7 +25,8 @@ impl Script {
                 fixture.options.segment_bytes = number("segment_bytes").unwrap_or(fixture.options.segment_bytes);
                 fixture.open().map_err(|error| error.to_string())?;
                 let opened = fixture.opened.as_ref().unwrap();
-                let (torn, rewritten) = (opened.torn_bytes, opened.rewritten_bytes);
+                let torn = opened.torn_bytes;
+                let rewritten = opened.rewritten_bytes;
                 let from = match &fixture.visited.restored {
                     Some((index, _)) => format!(" from the checkpoint at {index}"),
                     None => String::new(),
@@ -33,9 +34,9 @@ impl Script {
                 return Ok(format!("torn {torn} rewritten {rewritten}{from}\n{}", self.state()));
             }
             "append" => {
-                let (mut index, mut offset) = (fixture.log().next_index(), fixture.log().end_offset());
+                let mut offset = fixture.log().end_offset();
                 let mut frames: Vec<Frame> = Vec::new();
-                for word in &words {
+                for (index, word) in (fixture.log().next_index()..).zip(&words) {
                     let (term, entry) = word.split_once(':').unwrap();
                     let term = term.parse().unwrap();
                     let frame = match entry.split_once('*') {
@@ -43,7 +44,7 @@ impl Script {
                         _ if entry == "rejected" => batch(term, index, offset, 1, false),
                         _ => command(term, index, offset, entry),
                     };
-                    (index, offset) = (index + 1, frame.next_offset);
+                    offset = frame.next_offset;
                     frames.push(frame);
                 }
                 fixture.append(frames).map_err(|error| error.to_string())?;
@@ -55,7 +56,8 @@ impl Script {
                 fixture.truncate(number("last").map_or(0, |last| last + 1)).map_err(|error| error.to_string())?;
             }
             "trim" => {
-                let (index, offset) = (number("index").unwrap(), number("offset").unwrap());
+                let index = number("index").unwrap();
+                let offset = number("offset").unwrap();
                 fixture.trim(index, offset).map_err(|error| error.to_string())?;
             }
             "restart" => {
@@ -119,7 +121,8 @@ impl Script {
                 let time = number("time").map(|time_ms| ReadStart::Time(time_ms as i64));
                 let start = number("index").map(ReadStart::Index).or(number("offset").map(ReadStart::Offset));
                 let start = start.or(time).unwrap();
-                let (end, bytes_max) = (number("end").unwrap_or(u64::MAX), number("bytes").unwrap_or(1 << 20));
+                let end = number("end").unwrap_or(u64::MAX);
+                let bytes_max = number("bytes").unwrap_or(1 << 20);
                 let (frames, hot) = fixture.read(start, end, bytes_max as usize).map_err(|error| error.to_string())?;
                 let mut text = format!("{}\n", if hot { "hot" } else { "cold" });
                 frames.iter().for_each(|frame| writeln!(text, "{}", describe(frame)).unwrap());

@@ -96,7 +96,9 @@ fn lookups_find_what_a_scan_finds() {
         let mut fixture = Fixture::closed([1_500, 6_000, 40_000][seed as usize % 3]);
         fixture.engine = engine([0, 2_000, 1 << 20][random.below(3) as usize]);
         fixture.open().unwrap();
-        let (mut frames, mut first_offset, mut end_index): (Vec<Frame>, u64, u64) = (Vec::new(), 0, 0);
+        let mut frames: Vec<Frame> = Vec::new();
+        let mut first_offset: u64 = 0;
+        let mut end_index: u64 = 0;
         for _ in 0..12 {
             for _ in 0..random.below(25) {
                 let offset = frames.last().map_or(0, |last| last.next_offset);

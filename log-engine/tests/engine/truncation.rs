@@ -65,7 +65,8 @@ fn term_starts_follow_a_truncation() {
 #[test]
 fn a_truncation_to_the_start_of_a_trimmed_log_finds_its_end() {
     for cache_bytes in [0, 1 << 20] {
-        let (mut fixture, mut model) = (Fixture::closed(700), Model::default());
+        let mut fixture = Fixture::closed(700);
+        let mut model = Model::default();
         fixture.engine = engine(cache_bytes);
         fixture.open().unwrap();
         for index in 0..20 {

@@ -6,7 +6,8 @@ use quorate_log_engine::{FRAME_HEADER_SIZE, Frame, FrameError};
 use crate::support::{batch, command, kafka_batch};
 
 fn encode(frame: &Frame) -> Bytes {
-    let (mut heads, mut parts) = (BytesMut::new(), Vec::new());
+    let mut heads = BytesMut::new();
+    let mut parts = Vec::new();
     frame.encode_for_wire(&mut heads, &mut parts);
     let bytes = parts.concat();
     assert_eq!(bytes.len(), frame.wire_size());

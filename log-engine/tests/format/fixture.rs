@@ -114,7 +114,8 @@ impl Writer {
             self.opened = None;
         }
         let mut entries = Entries::default();
-        let (vfs, options) = (self.disk.vfs(), options(segment_bytes));
+        let vfs = self.disk.vfs();
+        let options = options(segment_bytes);
         self.opened = Some(Log::open(&self.engine, vfs, Path::new(DIRECTORY), &options, &mut entries).unwrap());
     }
 
@@ -153,7 +154,8 @@ impl Writer {
     }
 
     fn batch(&self, term: u64, compression: Compression, count: u64, producer: ProducerStamp, accepted: bool) {
-        let (index, offset) = (self.log().next_index(), self.log().end_offset());
+        let index = self.log().next_index();
+        let offset = self.log().end_offset();
         let mut builder = BatchBuilder::new(compression);
         for at in 0..count {
             let value = format!("record {at} of entry {index}: all work and no play, all work and no play");
@@ -163,7 +165,7 @@ impl Writer {
         let payload = builder.build(producer).unwrap();
         let stamp = accepted.then_some(Stamp { base_offset: offset, leader_epoch: term as i32 });
         let next_offset = offset + if accepted { count } else { 0 };
-        let expected_end_offset = (index % 2 == 0).then_some(offset);
+        let expected_end_offset = index.is_multiple_of(2).then_some(offset);
         let frame = Frame { payload, stamp, next_offset, expected_end_offset, ..command(term, index, 0, 0, "") };
         self.append(Frame { kind: FrameKind::Batch, leader_time_ms: time_of(index), ..frame });
     }
@@ -259,7 +261,8 @@ fn disk() -> Disk {
 pub(crate) fn opened(vfs: Arc<dyn Vfs>, directory: &Path) -> String {
     let mut text = String::new();
     for settled_through in [None, Some(22)] {
-        let (engine, options) = (engine(), LogOptions { settled_through, must_exist: true, ..options(SEGMENT_BYTES) });
+        let engine = engine();
+        let options = LogOptions { settled_through, must_exist: true, ..options(SEGMENT_BYTES) };
         let mut entries = Entries::default();
         let opened = Log::open(&engine, vfs.clone(), directory, &options, &mut entries).unwrap();
         assert!(opened.log.holes().is_empty() && opened.torn_bytes == 0);
@@ -315,7 +318,8 @@ fn the_log_goes_on() {
     let disk = disk();
     let mut writer = Writer { disk, engine: engine(), opened: None };
     writer.open(SEGMENT_BYTES);
-    let (index, offset) = (writer.log().next_index(), writer.log().end_offset());
+    let index = writer.log().next_index();
+    let offset = writer.log().end_offset();
     for _ in 0..20 {
         writer.batch(4, Compression::None, 5, ProducerStamp::NONE, true);
     }

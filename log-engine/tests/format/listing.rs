@@ -38,7 +38,8 @@ fn segment(text: &mut String, bytes: &[u8], headers: &[SegmentHeader]) {
     let (header, salt) = SegmentHeader::decode(bytes).unwrap();
     writeln!(text, "  {header:?}, checksum {salt:08x}").unwrap();
     let seal = headers.iter().filter_map(|next| next.previous).find(|previous| previous.number == header.number);
-    let (mut at, mut checksum) = (SEGMENT_HEADER_SIZE, salt);
+    let mut at = SEGMENT_HEADER_SIZE;
+    let mut checksum = salt;
     while let Ok(frame) = FrameHeader::decode(&bytes[at.min(bytes.len())..], salt, 1 << 20) {
         assert_eq!(frame.previous_checksum, checksum, "the chain holds");
         let payload = &bytes[at + 88..at + 88 + frame.payload_bytes as usize];
@@ -72,7 +73,9 @@ fn content(kind: FrameKind, payload: &[u8]) -> String {
     match kind {
         FrameKind::Batch => {
             let batch = BatchHeader::parse(payload).unwrap();
-            let (count, base, epoch) = (batch.record_count, batch.base_offset, batch.leader_epoch);
+            let count = batch.record_count;
+            let base = batch.base_offset;
+            let epoch = batch.leader_epoch;
             format!("{} {count} records from {base}, epoch {epoch}, {:?}", batch.compression, batch.producer())
         }
         FrameKind::Vote | FrameKind::Start => payload.iter().map(|byte| format!("{byte:02x}")).collect(),
@@ -103,7 +106,8 @@ pub(crate) fn log(settled_through: Option<u64>, opened: &Opened, entries: &Entri
     writeln!(text, "  visited {:?}", entries.visited).unwrap();
     writeln!(text, "  start {:?}", log.start()).unwrap();
     writeln!(text, "  vote {:?}", log.vote()).unwrap();
-    let (first, next) = (log.start().index, log.next_index());
+    let first = log.start().index;
+    let next = log.next_index();
     writeln!(text, "  next index {next}, end offset {}, durable {:?}", log.end_offset(), log.durable_through())
         .unwrap();
     writeln!(text, "  terms {:?}", log.term_starts(first..=next - 1)).unwrap();

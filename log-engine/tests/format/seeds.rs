@@ -183,7 +183,8 @@ fn frames() -> Vec<Seed> {
             stamp: stamped.then_some(Stamp { base_offset: 50, leader_epoch: 3 }),
             next_offset: 54,
         };
-        let (mut heads, mut parts) = (BytesMut::new(), Vec::new());
+        let mut heads = BytesMut::new();
+        let mut parts = Vec::new();
         frame.encode_for_wire(&mut heads, &mut parts);
         let bytes = parts.concat();
         seeds.push(seed("frame", name, 0, &[&[0; 4][..], &bytes].concat()));

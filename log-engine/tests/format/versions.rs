@@ -107,7 +107,8 @@ fn open(disk: &Disk) -> Result<Opened, OpenError> {
 
 #[track_caller]
 fn assert_unsupported(disk: &Disk, expected: &str) {
-    let (before, error) = (disk.contents(), open(disk).unwrap_err());
+    let before = disk.contents();
+    let error = open(disk).unwrap_err();
     assert!(matches!(error, OpenError::Format { .. }) && error.to_string().contains(expected), "{error}");
     assert!(disk.contents() == before);
 }
@@ -136,8 +137,10 @@ fn a_synced_entry_of_a_newer_kind_is_not_taken_for_damage() {
 
 #[test]
 fn a_newer_index_is_neither_used_nor_overwritten() {
-    let (disk, intact) = (changed(".index", |bytes| set_version(bytes, 2)), changed("", |_| {}));
-    let (before, read) = (disk.contents(), |disk: &Disk| fixture::opened(disk.vfs(), Path::new("/log")));
+    let disk = changed(".index", |bytes| set_version(bytes, 2));
+    let intact = changed("", |_| {});
+    let before = disk.contents();
+    let read = |disk: &Disk| fixture::opened(disk.vfs(), Path::new("/log"));
     assert_eq!(read(&disk), read(&intact));
     assert!(disk.contents() == before);
 }

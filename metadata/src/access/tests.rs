@@ -30,7 +30,8 @@ fn the_greatest_right_on_a_topic_counts() {
 
 #[test]
 fn who_monitors_sees_everything_and_reads_nothing_and_an_administrator_may_do_all() {
-    let (monitor, admin) = (grants(&["monitor"]), grants(&["admin"]));
+    let monitor = grants(&["monitor"]);
+    let admin = grants(&["admin"]);
     let group = Name::parse("billing").unwrap();
     assert_eq!(topic(&monitor, None, "shop/orders"), TopicAccess::See);
     assert_eq!(Rights { grants: &monitor, public: &[], only: None }.on_group(&group), GroupAccess::See);
@@ -40,7 +41,8 @@ fn who_monitors_sees_everything_and_reads_nothing_and_an_administrator_may_do_al
 
 #[test]
 fn a_token_takes_rights_away_and_gives_none() {
-    let (admin, reader) = (grants(&["admin"]), grants(&["read shop/*"]));
+    let admin = grants(&["admin"]);
+    let reader = grants(&["read shop/*"]);
     let only = grants(&["write shop/orders"]);
     assert_eq!(topic(&admin, Some(&only), "shop/orders"), TopicAccess::Write);
     assert_eq!(topic(&admin, Some(&only), "shop/returns"), TopicAccess::Hidden);

@@ -215,13 +215,15 @@ impl<'a> Planner<'a> {
             partition.nodes.remove(&node);
             self.hosted.entry(node).or_default().remove(&at);
             let (replicas, bytes) = self.carried.entry(node).or_default();
-            (*replicas, *bytes) = (replicas.saturating_sub(1), bytes.saturating_sub(partition.bytes));
+            *replicas = replicas.saturating_sub(1);
+            *bytes = bytes.saturating_sub(partition.bytes);
         }
         if let Some(node) = add {
             partition.nodes.insert(node);
             self.hosted.entry(node).or_default().insert(at);
             let (replicas, bytes) = self.carried.entry(node).or_default();
-            (*replicas, *bytes) = (*replicas + 1, bytes.saturating_add(partition.bytes));
+            *replicas += 1;
+            *bytes = bytes.saturating_add(partition.bytes);
         }
         self.changes.push(Change { partition: partition.id, add, drop });
     }
@@ -399,7 +401,8 @@ impl<'a> Planner<'a> {
     /// The best partition to move from one node to another: it must not span fewer domains afterwards, and it should
     /// bring the bytes of the two nodes as close as possible.
     fn movable(&self, drop: NodeId, add: NodeId) -> Option<usize> {
-        let (from, to) = (self.carried(drop).1, self.carried(add).1);
+        let from = self.carried(drop).1;
+        let to = self.carried(add).1;
         let difference = |at: &usize| {
             let bytes = self.partitions[*at].bytes;
             (from.saturating_sub(bytes)).abs_diff(to.saturating_add(bytes))

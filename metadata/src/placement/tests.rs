@@ -79,7 +79,8 @@ fn fewest_moves(counts: &BTreeMap<NodeId, usize>) -> usize {
     let total: usize = counts.values().sum();
     let mut sorted: Vec<usize> = counts.values().copied().collect();
     sorted.sort_unstable_by(|a, b| b.cmp(a));
-    let (each, more) = (total / sorted.len(), total % sorted.len());
+    let each = total / sorted.len();
+    let more = total % sorted.len();
     sorted.iter().enumerate().map(|(rank, count)| count.saturating_sub(each + usize::from(rank < more))).sum()
 }
 
@@ -160,13 +161,16 @@ fn nothing_is_moved_for_evenness_to_a_node_that_does_not_answer() {
 fn a_node_where_new_replicas_fail_keeps_what_it_has_and_gets_no_more() {
     let partitions: Vec<_> = (0..12).map(|index| placed(index, &[1, 2, 3], 3)).collect();
     let mut nodes = idle(5);
-    (nodes[0].takes_replicas, nodes[2].takes_more, nodes[3].takes_more) = (false, false, false);
+    nodes[0].takes_replicas = false;
+    nodes[2].takes_more = false;
+    nodes[3].takes_more = false;
     let changes = plan(&partitions, &nodes, Goal::Even);
     assert!(changes.iter().all(|change| change.add == Some(NodeId(5))), "{changes:?}");
     let counts = counts(&changed(&partitions, &changes), &nodes);
     assert_eq!(counts.values().copied().collect::<Vec<_>>(), [12, 12, 0, 12], "node 1 has left");
     // No node may get further replicas.
-    (nodes[4].takes_more, nodes[1].takes_more) = (false, false);
+    nodes[4].takes_more = false;
+    nodes[1].takes_more = false;
     assert_eq!(plan(&partitions, &nodes, Goal::Even), []);
 }
 
@@ -247,7 +251,8 @@ fn large_partitions_change_places_with_small_ones_until_nodes_carry_about_the_sa
     let after = changed(&partitions, &changes);
     assert_eq!(spread(&counts(&after, &idle(6))), 0, "the numbers stay as they are");
     let bytes = bytes(&after);
-    let (most, least) = (bytes.values().max().unwrap(), bytes.values().min().unwrap());
+    let most = bytes.values().max().unwrap();
+    let least = bytes.values().min().unwrap();
     assert!(most - least <= 151 * GIB / BYTES_APART_SHARE, "{bytes:?}");
     assert!(changes.len() <= 2 * 3 * 15, "no more than half of the large ones of each node move: {}", changes.len());
     assert_eq!(plan(&after, &idle(6), Goal::Even), []);

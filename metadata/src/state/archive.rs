@@ -232,13 +232,15 @@ impl MetadataState {
         if !self.is_blank() {
             return Err(MetadataRefusal::Invalid("the cluster already has topics or users".to_owned()));
         }
-        let (mut next, mut rows) = (self.clone(), Vec::new());
+        let mut next = self.clone();
+        let mut rows = Vec::new();
         for topic in &catalog.topics {
             next.counters.topic = topic.id.0;
             rows.extend(next.restore_topic(source, topic, live, index)?.1);
         }
         // The lost cluster may have given out further ids, which its clients still use.
-        let (topic, producer) = (catalog.next_topic + IDS_SKIPPED, catalog.next_producer + PRODUCER_IDS_SKIPPED);
+        let topic = catalog.next_topic + IDS_SKIPPED;
+        let producer = catalog.next_producer + PRODUCER_IDS_SKIPPED;
         let mut last = vec![
             Row::Counters(Counters { topic, producer, ..next.counters }),
             Row::Archive(ArchiveRow { generation: catalog.generation + 1, ..ArchiveRow::default() }),

@@ -84,7 +84,9 @@ impl MetadataState {
         change: &BackupChange,
         index: u64,
     ) -> Result<(MetadataReply, Vec<Row>), MetadataRefusal> {
-        let (mut row, mut reply, mut rows) = (self.backup().clone(), MetadataReply::ArchiveChanged, Vec::new());
+        let mut row = self.backup().clone();
+        let mut reply = MetadataReply::ArchiveChanged;
+        let mut rows = Vec::new();
         match change {
             BackupChange::Point(name) => row.newest = row.newest.max(Some(name.clone())),
             BackupChange::PauseExpiry(until_ms) => {

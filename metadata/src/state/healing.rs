@@ -140,7 +140,8 @@ impl MetadataState {
             return Ok((MetadataReply::NodeAdded { node: old, metadata_replica: dead.metadata_replica }, Vec::new()));
         }
         // The rebuild fills the new node. Unlike a rebalance, it considers free space.
-        let (new, evening) = (NodeId(self.counters.node), Row::Evening(self.evening));
+        let new = NodeId(self.counters.node);
+        let evening = Row::Evening(self.evening);
         let (reply, mut rows) = self.add_node(join)?;
         rows.retain(|row| !matches!(row, Row::Evening(_)));
         rows.extend([evening, Row::Node(dead)]);

@@ -274,7 +274,8 @@ impl MetadataState {
     pub fn loads(&self, live: &[NodeId]) -> Vec<NodeLoad> {
         let live: BTreeSet<NodeId> = live.iter().copied().collect();
         let load = |node: &NodeRow| {
-            let (carried, is_rebuilt) = (self.carried.by(node.id), self.healing.rebuilds.contains_key(&node.id));
+            let carried = self.carried.by(node.id);
+            let is_rebuilt = self.healing.rebuilds.contains_key(&node.id);
             NodeLoad {
                 node: node.id,
                 rack: node.place.rack.as_ref().map(ToString::to_string),

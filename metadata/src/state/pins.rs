@@ -158,8 +158,11 @@ impl MetadataState {
 
     /// Returns the replication factor and the pins that the targets result in.
     fn pins_for(&self, topic: &TopicRow, targets: &Targets) -> Result<(u32, Pins), MetadataRefusal> {
-        let (name, factor_now) = (&topic.name, topic.config.replication_factor);
-        let (mut pins, mut factors, mut restored) = (Pins::new(), BTreeSet::new(), None);
+        let name = &topic.name;
+        let factor_now = topic.config.replication_factor;
+        let mut pins = Pins::new();
+        let mut factors = BTreeSet::new();
+        let mut restored = None;
         for (index, target) in targets {
             let partition = PartitionId { topic: topic.id, index: *index };
             if self.replicas(partition).is_none() {
@@ -215,7 +218,8 @@ impl MetadataState {
     fn obsolete_move(&self, partition: PartitionId, pin: Option<&PinRow>) -> Option<MoveRow> {
         let row = self.moves.get(&partition)?;
         let is_pinned = |node| pin.is_some_and(|pin| pin.nodes.contains(&node));
-        let (add, drop) = (row.add?.node, row.drop.map(|drop| drop.node));
+        let add = row.add?.node;
+        let drop = row.drop.map(|drop| drop.node);
         let is_useful = is_pinned(add) && drop.is_none_or(|drop| drop == add || !is_pinned(drop));
         (!is_useful).then_some(MoveRow { step: MoveStep::TakingBack, ..*row })
     }

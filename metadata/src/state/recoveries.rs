@@ -104,10 +104,8 @@ impl MetadataState {
         rows.push(Row::Recovery(RecoveryRow { decided: recovery.clone(), index, to, lost }));
         if self.tracks_backup().is_ok() {
             // The time distinguishes recoveries in two restores of one point.
-            let (id, end) = (
-                (recovery.decided_at_ms.cast_unsigned() << 16) ^ index,
-                recovery.high_watermark.min(recovery.log_end_offset),
-            );
+            let id = (recovery.decided_at_ms.cast_unsigned() << 16) ^ index;
+            let end = recovery.high_watermark.min(recovery.log_end_offset);
             let timeline = self.timeline(partition.topic).map(|known| Timeline::clone(known)).unwrap_or_default();
             rows.push(Row::Timeline {
                 topic: partition.topic,

@@ -52,7 +52,8 @@ impl ReplicaCounts {
         for (index, placed) in (0..).zip(&topic.partitions) {
             self.count(placed, moves.get(&PartitionId { topic: topic.id, index }), is_in);
         }
-        let (before, partitions) = (self.partitions, topic.partitions.len());
+        let before = self.partitions;
+        let partitions = topic.partitions.len();
         self.partitions = if is_in { before + partitions } else { before.saturating_sub(partitions) };
     }
 }

@@ -141,7 +141,8 @@ impl MetadataState {
         if self.topics.size() >= limits::TOPICS_MAX {
             return Err(MetadataRefusal::TooManyTopics(limits::TOPICS_MAX));
         }
-        let (mut config, mut options) = (config.clone(), TopicOptions::default());
+        let mut config = config.clone();
+        let mut options = TopicOptions::default();
         options.apply(changes, &mut config).map_err(invalid_option)?;
         self.check_tiering(TopicOptions::EMPTY, &options)?;
         config.validate().map_err(|error| MetadataRefusal::InvalidConfig(error.to_string()))?;
@@ -180,7 +181,8 @@ impl MetadataState {
         live: &[NodeId],
     ) -> Applied {
         let mut topic = self.known_topic(id, name)?.clone();
-        let (mut config, mut options) = (alteration.of(&topic.config), self.topic_options(id).clone());
+        let mut config = alteration.of(&topic.config);
+        let mut options = self.topic_options(id).clone();
         options.apply(changes, &mut config).map_err(invalid_option)?;
         // A reset of all options does not affect what the same command sets.
         let config = alteration.of(&config);

@@ -62,7 +62,8 @@ impl Broker {
     /// Creates the broker with the limits in the node's configuration.
     #[must_use]
     pub fn new(cluster: Arc<Cluster>) -> Arc<Self> {
-        let (limits, audit) = (&cluster.config().limits, Arc::<Audit>::default());
+        let limits = &cluster.config().limits;
+        let audit = Arc::<Audit>::default();
         let coordinators = Arc::<Coordinators>::default();
         let transactions = TransactionService::new(coordinators.clone());
         let worker_threads = Handle::try_current().map_or(1, |runtime| runtime.metrics().num_workers());

@@ -28,7 +28,8 @@ const TRANSACTION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Returns records of a key, including all that were acknowledged before the call.
 pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instant) -> Result<KeyResponse, ApiError> {
     let KeyRequest { partition: id, key, from, only_last, max_bytes, max_wait } = request;
-    let (member, budget) = (session.member()?, session.fetch_budget());
+    let member = session.member()?;
+    let budget = session.fetch_budget();
     let bytes_max = session.account.fetch_bytes_max(max_bytes as usize);
     if bytes_max == 0 || bytes_max > limits::FETCH_BYTES_MAX {
         let message = format!("max_bytes is {bytes_max}; it must be between 1 and {}", limits::FETCH_BYTES_MAX);
@@ -36,14 +37,17 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
     }
     let overloaded =
         || ApiError::new(ErrorCode::Overloaded, "the node has too many fetched records in flight; try again");
-    let (replica, until) = (find_led(member, id)?, deadline.min(Instant::now() + max_wait.min(limits::FETCH_WAIT_MAX)));
+    let replica = find_led(member, id)?;
+    let until = deadline.min(Instant::now() + max_wait.min(limits::FETCH_WAIT_MAX));
     let end = confirmed_end(&replica, id, deadline).await?;
     // A reader that waits for new records gets those that are held back in the same way.
-    let (needed_to, mut needs_all) = (if max_wait.is_zero() { end } else { 0 }, only_last);
-    let (mut query, mut known_last) =
-        (KeyQuery { key, from, only_last, needs_last_offset: true, needed_to, bytes_max }, None);
+    let needed_to = if max_wait.is_zero() { end } else { 0 };
+    let mut needs_all = only_last;
+    let mut query = KeyQuery { key, from, only_last, needs_last_offset: true, needed_to, bytes_max };
+    let mut known_last = None;
     loop {
-        let (partitions, seen) = (member.indexed_partitions(id), replica.high_watermark());
+        let partitions = member.indexed_partitions(id);
+        let seen = replica.high_watermark();
         check_partition(member, id, &query.key)?;
         let failed = |error| errors::of_lookup(id, &LookupError::Fetch(error));
         let timed_out = || too_slow(&replica, id, partitions, "the read of the key has timed out; try again");
@@ -83,12 +87,15 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
             let message = "an open transaction holds back acknowledged records of the key; try again, or see `quorate transaction list`";
             return Err(ApiError::new(ErrorCode::NotReady, message));
         }
-        let (is_complete, last_offset) = (is_complete && !is_held_back, last_offset.or(known_last));
+        let is_complete = is_complete && !is_held_back;
+        let last_offset = last_offset.or(known_last);
         let retained = replica.log_start_offset()..replica.high_watermark();
         let is_in_range = (retained.start..=retained.end).contains(&from) || from == 0;
         if batches.is_empty() && is_complete && is_in_range && Instant::now() < until {
             drop(claim);
-            (query.from, query.needs_last_offset, known_last) = (next_offset, false, last_offset);
+            query.from = next_offset;
+            query.needs_last_offset = false;
+            known_last = last_offset;
             let has_records = tokio::select! {
                 moved = timeout_at(until, replica.moved_from(seen, false)) => moved.is_ok(),
                 () = replica.deposed() => false,
@@ -113,7 +120,8 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
         let requirement = Requirement::Topic { id: id.topic, named: None, access: TopicAccess::Read };
         session.access.check(&member.metadata.state(), requirement)?;
         session.count_fetched(size(&batches));
-        let (batches, is_indexed) = (attach_claim(batches, claim).into(), partitions.is_some());
+        let batches = attach_claim(batches, claim).into();
+        let is_indexed = partitions.is_some();
         return Ok(KeyResponse { batches, next_offset, retained, is_complete, is_indexed, last_offset });
     }
 }
@@ -129,7 +137,8 @@ fn check_partition(member: &Member, id: PartitionId, key: &[u8]) -> Result<(), A
 /// Returns the state of the key index of a partition that this node leads.
 pub async fn index_info(session: &ClientSession, id: PartitionId, deadline: Instant) -> Result<KeyIndexInfo, ApiError> {
     let member = session.member()?;
-    let (replica, partitions) = (find_led(member, id)?, require_index(member, id).await?);
+    let replica = find_led(member, id)?;
+    let partitions = require_index(member, id).await?;
     let end_offset = confirmed_end(&replica, id, deadline).await?;
     let unreadable = |error| errors::of_lookup(id, &LookupError::Fetch(error));
     let status = replica.key_index_status(partitions).await.map_err(unreadable)?;
@@ -143,6 +152,7 @@ pub async fn index_info(session: &ClientSession, id: PartitionId, deadline: Inst
         }
         None => None,
     };
-    let (log_start_offset, indexed_to) = (replica.log_start_offset(), status.indexed_to.min(end_offset));
+    let log_start_offset = replica.log_start_offset();
+    let indexed_to = status.indexed_to.min(end_offset);
     Ok(KeyIndexInfo { log_start_offset, indexed_to, end_offset, bytes: status.bytes, misplaced })
 }

@@ -146,12 +146,14 @@ pub async fn describe(
     id: &TransactionalId,
     deadline: Instant,
 ) -> Result<Option<TransactionInfo>, TransactionError> {
-    let (member, wanted) = (session.member()?, id.clone());
+    let member = session.member()?;
+    let wanted = id.clone();
     let described = session
         .broker
         .transactions
         .query(member, transaction_coordinator_of(id), deadline, move |state| state.describe(&wanted));
-    let (mut info, state) = (described.await?, member.metadata.state());
+    let mut info = described.await?;
+    let state = member.metadata.state();
     if let Some(info) = &mut info {
         info.participants.retain(|participant| {
             state.topic(participant.topic).is_some_and(|topic| session.access.sees(&state, topic))
@@ -169,7 +171,8 @@ pub async fn list(
     deadline: Instant,
 ) -> Result<(Vec<TransactionInfo>, Option<TransactionalId>), TransactionError> {
     let member = session.member()?;
-    let (access, metadata) = (session.access.clone(), member.metadata.state());
+    let access = session.access.clone();
+    let metadata = member.metadata.state();
     let listed = session.broker.transactions.query(member, coordinator, deadline, move |state| {
         let visible =
             state.list(after.as_ref(), unfinished_only).filter(|info| access.sees_transaction(&metadata, &info.id));
@@ -206,7 +209,8 @@ pub async fn commit_offsets(
     offsets: Vec<(PartitionId, KafkaOffset)>,
     deadline: Instant,
 ) -> Result<(), TransactionError> {
-    let (member, arrival) = (session.member()?, arrival(session));
+    let member = session.member()?;
+    let arrival = arrival(session);
     if offsets.len() > limits::OFFSETS_PER_TRANSACTION_MAX {
         let message = format!(
             "a transaction can commit at most {} offsets for a group; use smaller transactions",
@@ -218,8 +222,8 @@ pub async fn commit_offsets(
         PartitionId { topic: coordinators::topic(member, deadline).await?, index: coordinator_of(&group) };
     find_led(member, coordinator)?;
     let enlisted = session.broker.transactions.enlist(member, &writer, producer, coordinator).await?;
-    let (enlistment, by) =
-        (enlisted.map_err(TransactionError::Refused)?, session.access.as_member(&member.metadata.state(), &group));
+    let enlistment = enlisted.map_err(TransactionError::Refused)?;
+    let by = session.access.as_member(&member.metadata.state(), &group);
     let commit =
         PendingCommit { group, by, member: offsets_of, producer_id: producer.id, enlistment, arrival, offsets };
     let committed = session

@@ -174,7 +174,8 @@ mod tests {
     #[test]
     fn a_certificate_is_renewed_after_a_third_of_its_time_and_after_a_wrong_clock() {
         const DAY_MS: i64 = 86_400_000;
-        let (from_ms, until_ms) = (1_000 * DAY_MS, 1_090 * DAY_MS);
+        let from_ms = 1_000 * DAY_MS;
+        let until_ms = 1_090 * DAY_MS;
         let fingerprint = Fingerprint::from_bytes([0; 32]);
         let shown = CertificateSummary { issuer: String::new(), names: Vec::new(), from_ms, until_ms, fingerprint };
         let due = |day: i64| is_due(Some(&shown), day * DAY_MS);

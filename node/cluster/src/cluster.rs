@@ -77,7 +77,8 @@ impl Cluster {
         certificates: Certificates,
         report_progress: fn(Arguments<'_>),
     ) -> Arc<Self> {
-        let (cell, directory) = (OnceLock::new(), Arc::new(Directory::default()));
+        let cell = OnceLock::new();
+        let directory = Arc::new(Directory::default());
         if let Some(identity) = identity {
             directory.update(identity.first_known().clone());
             cell.get_or_init(|| identity);
@@ -265,7 +266,8 @@ impl Cluster {
 
     /// Persists an identity and adopts it. The caller must hold `accepting`.
     pub(crate) async fn persist_identity(&self, identity: Identity) -> Result<(), PeerFailure> {
-        let (store, saved) = (self.store.clone(), identity.clone());
+        let store = self.store.clone();
+        let saved = identity.clone();
         tokio::task::spawn_blocking(move || saved.save(&store))
             .await
             .map_err(|error| PeerFailure::Unknown(error.to_string()))?

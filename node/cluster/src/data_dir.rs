@@ -232,7 +232,8 @@ fn check_link(path: &Path) -> Result<(), DataDirError> {
 
 /// Locks the existing subdirectories: through links or mounts, two data directories may share one.
 fn lock_parts(parts: &[PathBuf]) -> Result<Vec<File>, DataDirError> {
-    let (mut locks, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut locks = Vec::new();
+    let mut seen = BTreeSet::new();
     for part in parts {
         let Ok(directory) = File::open(part) else { continue };
         if !directory.metadata().is_ok_and(|found| seen.insert((found.dev(), found.ino()))) {

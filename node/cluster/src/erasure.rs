@@ -79,7 +79,8 @@ impl Member {
 /// Returns true if no file of this node has an entry of the partition before `index`. Fails if waiting is not enough.
 pub(crate) async fn here(member: &Arc<Member>, partition: PartitionId, index: u64) -> Result<bool, String> {
     let checked = async {
-        let (member, permit) = (member.clone(), member.erasure_checks.clone().acquire_owned().await.ok()?);
+        let member = member.clone();
+        let permit = member.erasure_checks.clone().acquire_owned().await.ok()?;
         // In its own task, because rebuilding a checkpoint may take longer than any request.
         let task = tokio::spawn(async move {
             let checked = check(member, partition, index).await;
@@ -93,7 +94,8 @@ pub(crate) async fn here(member: &Arc<Member>, partition: PartitionId, index: u6
 
 async fn check(member: Arc<Member>, partition: PartitionId, index: u64) -> io::Result<bool> {
     let Some(logs) = member.replicas.logs_of(partition) else { return Ok(false) };
-    let (mut directories, mut unused) = (Vec::new(), Vec::new());
+    let mut directories = Vec::new();
+    let mut unused = Vec::new();
     for (directory, replica) in logs {
         match member.replicas.running(replica) {
             Some(replica) if replica.erase_before(index).await? => {}

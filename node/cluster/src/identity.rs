@@ -68,14 +68,16 @@ impl Identity {
     /// Creates the identity of a seed in a formation.
     #[must_use]
     pub fn formed(node: NodeId, formation: Formation) -> Self {
-        let (cluster, metadata_replica) = (formation.cluster, ReplicaId(node.0));
+        let cluster = formation.cluster;
+        let metadata_replica = ReplicaId(node.0);
         Self { cluster, node, metadata_replica, origin: Origin::Formed(formation) }
     }
 
     /// Creates the identity of a seed in a cluster that is formed with a secret.
     #[must_use]
     pub fn formed_closed(node: NodeId, formation: Formation) -> Self {
-        let (cluster, metadata_replica) = (formation.cluster, ReplicaId(node.0));
+        let cluster = formation.cluster;
+        let metadata_replica = ReplicaId(node.0);
         Self { cluster, node, metadata_replica, origin: Origin::FormedClosed(formation) }
     }
 

@@ -158,7 +158,8 @@ impl Member {
 
     /// Returns the live nodes, except those that have just stopped responding.
     pub fn reachable_nodes(&self) -> Vec<NodeId> {
-        let (mut nodes, now) = (self.live_nodes(), Instant::now());
+        let mut nodes = self.live_nodes();
+        let now = Instant::now();
         nodes.retain(|node| !self.detector.misses(*node, now));
         nodes
     }
@@ -188,7 +189,8 @@ impl Member {
 
     /// Stops this node if the other nodes credibly report that it was removed.
     pub(crate) fn stop_if_removed(&self) {
-        let (us, state) = (self.identity.node, self.metadata.state());
+        let us = self.identity.node;
+        let state = self.metadata.state();
         let leaves = state.is_shunned(us) || state.node(us).is_some_and(|row| row.leaving.is_some());
         let last_heard = |node| {
             // It is polled rarely, and watched as soon as a poll fails.

@@ -146,7 +146,8 @@ mod tests {
 
     #[test]
     fn a_node_makes_its_key_once_and_nobody_else_can_read_it() {
-        let (directory, store) = (tempfile::tempdir().unwrap(), store());
+        let directory = tempfile::tempdir().unwrap();
+        let store = store();
         let path = directory.path().join("node.key");
         let key = open(&path, &store).unwrap().own_key();
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
@@ -159,7 +160,8 @@ mod tests {
 
     #[test]
     fn a_key_that_is_missing_damaged_or_anothers_is_told_in_one_line_and_never_replaced() {
-        let (directory, store) = (tempfile::tempdir().unwrap(), store());
+        let directory = tempfile::tempdir().unwrap();
+        let store = store();
         let path = directory.path().join("node.key");
         open(&path, &store).unwrap();
         let intact = fs::read(&path).unwrap();

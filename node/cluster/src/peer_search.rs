@@ -49,7 +49,8 @@ pub(crate) async fn search_peers(member: Arc<Member>) {
 
 /// Returns the addresses at which a missing node might be. Its last address counts, because nodes may swap addresses.
 async fn candidates(member: &Member, present: &[NodeId], missing: &[NodeId]) -> BTreeSet<Address> {
-    let (config, state) = (&member.config, member.metadata.state());
+    let config = &member.config;
+    let state = member.metadata.state();
     let mut addresses: BTreeSet<_> = config.seeds.iter().chain(&config.join).cloned().collect();
     addresses.extend(missing.iter().filter_map(|node| member.directory.get(*node)));
     addresses.extend(missing.iter().filter_map(|node| Some(state.node(*node)?.place.peer_address.clone())));

@@ -87,7 +87,8 @@ struct Guard {
 
 impl Guard {
     fn is_restricted(&self) -> bool {
-        let (cluster, config) = (&self.cluster, self.cluster.config());
+        let cluster = &self.cluster;
+        let config = self.cluster.config();
         let requires_authentication = match self.port {
             Port::Clients => cluster.member().is_some_and(|member| !member.metadata.state().is_open()),
             Port::Peers => cluster.keyring().trusted().is_sealed(),

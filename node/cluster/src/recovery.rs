@@ -87,7 +87,8 @@ impl Member {
     /// Lists the running replicas of these partitions on this node.
     pub(crate) fn survey(&self, partitions: &[PartitionId]) -> Findings {
         let wanted: BTreeSet<PartitionId> = partitions.iter().copied().collect();
-        let (node, suspects) = (self.identity.node, self.detector.suspects());
+        let node = self.identity.node;
+        let suspects = self.detector.suspects();
         let leader = |replica: &quorate_raft::RaftReplica| {
             let ballot = replica.ballot();
             let leads = ballot.is_elected() && ballot.node().is_some_and(|leader| !suspects.contains(&leader));
@@ -247,7 +248,8 @@ pub async fn recover(
     let named = outlook.survivors.iter().find(|survey| survey.replica == survivor);
     match named.filter(|named| named.log_end_offset == log_end_offset) {
         Some(named) => {
-            let (high_watermark, decided_at_ms) = (named.high_watermark, member.replicas.environment().clock.now_ms());
+            let high_watermark = named.high_watermark;
+            let decided_at_ms = member.replicas.environment().clock.now_ms();
             let decided = RecoverPartition { partition, survivor, log_end_offset, high_watermark, decided_at_ms };
             Ok(MetadataCommand::RecoverPartition(decided))
         }

@@ -15,7 +15,8 @@ const REGISTER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Registers this node's addresses, and does so again if another process has replaced them and is gone.
 pub(crate) async fn keep_registered(member: Arc<Member>) {
-    let (place, mut applied) = (own_place(&member.config), member.metadata.applied_end());
+    let place = own_place(&member.config);
+    let mut applied = member.metadata.applied_end();
     loop {
         register(member.clone()).await;
         tokio::time::sleep(REGISTER_TIMEOUT).await;
@@ -67,7 +68,8 @@ async fn register(member: Arc<Member>) {
 
 /// Registers the key of this node as soon as all nodes support node keys.
 pub(crate) async fn register_key(member: Arc<Member>) {
-    let (node, key) = (member.identity.node, member.keyring().own());
+    let node = member.identity.node;
+    let key = member.keyring().own();
     let mut applied = member.metadata.applied_end();
     loop {
         applied.borrow_and_update();

@@ -105,7 +105,8 @@ impl Pending {
             let since_ms = pending.since_ms;
             for recovery in recovered.iter().filter(|recovery| since_ms < recovery.decided_at_ms) {
                 if let Some(at) = pending.offsets.get_mut(&recovery.partition).filter(|at| is_position(at.offset)) {
-                    (at.offset, pending.since_ms) = (at.offset.min(recovery.kept_until), recovery.decided_at_ms);
+                    at.offset = at.offset.min(recovery.kept_until);
+                    pending.since_ms = recovery.decided_at_ms;
                     self.changed.insert(key.clone());
                 }
             }

@@ -18,7 +18,8 @@ impl CoordinatorState {
         match request {
             GroupRequest::Heartbeat(heartbeat) => {
                 self.heartbeat(heartbeat, topics)?;
-                let (group, member) = (&heartbeat.group, heartbeat.member);
+                let group = &heartbeat.group;
+                let member = heartbeat.member;
                 let gone = || Refusal::UnknownMember { group: group.clone(), member };
                 self.assignment(group, member).map(GroupResponse::Assignment).ok_or_else(gone)
             }

@@ -93,7 +93,8 @@ impl CoordinatorState {
     /// The committed offsets of all groups.
     pub fn committed_offsets(&self) -> impl Iterator<Item = (Name, PartitionId, u64)> {
         let of_group = |(name, entry)| {
-            let (name, entry): (&Name, &Entry) = (name, entry);
+            let name: &Name = name;
+            let entry: &Entry = entry;
             entry.committed.iter().map(move |(partition, committed)| (name.clone(), *partition, committed.offset))
         };
         self.groups.iter().flat_map(of_group).filter(|(_, _, offset)| is_position(*offset))

@@ -69,7 +69,9 @@ fn settings(topics: &[&str]) -> MemberSettings {
 }
 
 fn beat(member: u128, epoch: u64, owned: &[PartitionId]) -> Heartbeat {
-    let (group, member, owned) = (group(), MemberId(member), owned.to_vec());
+    let group = group();
+    let member = MemberId(member);
+    let owned = owned.to_vec();
     Heartbeat { group, member, epoch, join: None, was: None, owned, max_wait: Duration::ZERO }
 }
 
@@ -273,7 +275,8 @@ fn topics_come_grow_and_go_and_older_metadata_say_nothing() {
 
 #[test]
 fn the_name_of_a_client_is_shown_so_that_it_can_only_be_read() {
-    let (mut state, topics) = (CoordinatorState::default(), Known::with(1, &[("orders", 1, 4)]));
+    let mut state = CoordinatorState::default();
+    let topics = Known::with(1, &[("orders", 1, 4)]);
     join_as(&mut state, 1, MemberSettings { client: "a\x1b[2J\nb".to_owned(), ..settings(&["orders"]) }, &topics);
     assert_eq!(state.describe(&group()).unwrap().members[0].settings.client, r"a\x1b[2J\nb");
 }

@@ -24,7 +24,8 @@ pub(super) fn close(mut stream: Stream, slot: Claim) {
     let closing = async move {
         let _slot = slot;
         if stream.shutdown().await.is_ok() {
-            let (mut rest, mut buffer) = (stream.take(DISCARDED_BYTES_MAX), vec![0; BUFFER_BYTES]);
+            let mut rest = stream.take(DISCARDED_BYTES_MAX);
+            let mut buffer = vec![0; BUFFER_BYTES];
             while let Ok(Ok(1..)) = timeout(SILENCE_MAX, rest.read(&mut buffer)).await {}
         }
     };

@@ -78,7 +78,8 @@ async fn route(broker: Arc<Broker>, caller: &Caller, request: &Parts) -> Respons
 }
 
 async fn render_metrics(broker: Arc<Broker>, headers: &HeaderMap) -> Response<Full<Bytes>> {
-    let (plain, open) = ("text/plain", "application/openmetrics-text");
+    let plain = "text/plain";
+    let open = "application/openmetrics-text";
     let is_plain = prefers(headers, plain, open) && !prefers(headers, open, plain);
     let render = move || match metrics::render(&broker) {
         text if is_plain => (PROMETHEUS_TEXT, prometheus_text::from_open_metrics(&text)),

@@ -106,7 +106,8 @@ impl Drop for WebGuard {
 impl Web {
     /// Creates the server state. Must be called on the node's main runtime.
     pub(crate) fn prepare(broker: &Arc<Broker>) -> WebGuard {
-        let (main, (stopping, is_stopping)) = (Handle::current(), watch::channel(false));
+        let main = Handle::current();
+        let (stopping, is_stopping) = watch::channel(false);
         let host = NodeHost {
             broker: broker.clone(),
             main: main.clone(),
@@ -135,7 +136,8 @@ impl Web {
             cors_origins: config.http.cors_origins.iter().map(ToString::to_string).collect(),
             bytes_in_flight: usize::try_from(config.limits.http_bytes_in_flight).unwrap_or(usize::MAX),
         };
-        let (watch, handle) = (self.watch.clone(), runtime.handle().clone());
+        let watch = self.watch.clone();
+        let handle = runtime.handle().clone();
         let threads = Threads(Mutex::new(Some(runtime)));
         // Build the router on the HTTP runtime, so that its background tasks run there.
         let router = handle.spawn(async move { quorate_http::router_with(watch, settings) }).await?;
@@ -173,11 +175,13 @@ impl Web {
 
     /// Serves all requests on a connection. If the node `is_full`, rejects the first request and closes the connection.
     async fn serve(self: Arc<Self>, stream: Stream, caller: Caller, slot: Claim, is_full: bool) {
-        let (web, stopping) = (self.clone(), stopped(self.stopping.subscribe()));
+        let web = self.clone();
+        let stopping = stopped(self.stopping.subscribe());
         let initial_mark = self.mark(&caller.who);
         let idle_timeout = if is_full { HEADER_TIMEOUT } else { self.broker.cluster.config().http_idle_timeout };
         let service = service_fn(move |mut request: Request<Incoming>| {
-            let (web, mut caller) = (web.clone(), caller.clone());
+            let web = web.clone();
+            let mut caller = caller.clone();
             async move {
                 if is_full {
                     request.extensions_mut().insert(web.overloaded());
@@ -223,7 +227,8 @@ impl Web {
     async fn respond(&self, caller: Caller, request: Request<Incoming>) -> Response<Body> {
         if probes::has(request.uri().path()) {
             // A browser sends all its requests over the same connection.
-            let (broker, (head, _)) = (self.broker.clone(), request.into_parts());
+            let broker = self.broker.clone();
+            let (head, _) = request.into_parts();
             let handled = self.main.spawn(async move { metrics_auth::respond(broker, &caller, &head).await });
             return handled
                 .await

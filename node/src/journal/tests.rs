@@ -53,7 +53,8 @@ impl Fixture {
     }
 
     fn start(&self, journal: bool) -> Result<Started, NodeError> {
-        let (vfs, store) = (self.disk.vfs(), self.store.mount());
+        let vfs = self.disk.vfs();
+        let store = self.store.mount();
         let seams = Seams { vfs: vfs.clone(), ..Seams::default() };
         let record = ReplicaRecord {
             replica: REPLICA,

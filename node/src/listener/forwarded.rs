@@ -102,7 +102,8 @@ impl ForwardedClient {
             }
             return;
         }
-        let (from, is_encrypted) = (self.from, self.is_encrypted);
+        let from = self.from;
+        let is_encrypted = self.is_encrypted;
         // No login follows, so the channel binding is unused.
         let channel = if is_encrypted { Channel::Tls { binding: [0; 32] } } else { Channel::Plain };
         let connections = broker.forwarded_connections.clone();
@@ -140,7 +141,8 @@ mod tests {
             metadata_index: 42,
         };
         let (near, far) = tokio::io::duplex(1 << 10);
-        let (mut near, mut far): (Stream, Stream) = (Box::new(near), Box::new(far));
+        let mut near: Stream = Box::new(near);
+        let mut far: Stream = Box::new(far);
         client.send(&mut near).await.unwrap();
         near.write_all(b"QRTC").await.unwrap();
         assert_eq!(ForwardedClient::receive(&mut far).await.unwrap(), client);

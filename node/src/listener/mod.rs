@@ -123,7 +123,8 @@ async fn connection(mut session: ClientSession, mut stream: Stream) -> Result<()
     }
     // Watch for revocation of the certificate from now on. The client could otherwise delay its first request until
     // another certificate has taken the same name.
-    let (cluster, access) = (session.broker.cluster.clone(), session.access.clone());
+    let cluster = session.broker.cluster.clone();
+    let access = session.access.clone();
     let revoked = async {
         let why = access::until_revoked(&cluster, &access).await;
         tokio::time::sleep(REVOCATION_GRACE).await;

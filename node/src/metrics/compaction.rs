@@ -19,7 +19,9 @@ struct TopicSizes {
 
 /// Adds the metrics, with at most `series_max` series for topics. Returns the number of series that it has left out.
 pub(super) fn collect(samples: &mut Samples, member: &Member, series_max: usize) -> usize {
-    let (state, partitions, totals) = (member.metadata.state(), member.compacted_partitions(), member.cleaner.totals());
+    let state = member.metadata.state();
+    let partitions = member.compacted_partitions();
+    let totals = member.cleaner.totals();
     samples.add(&catalog::COMPACTION_PASSES, &[], totals.passes);
     samples.add(&catalog::COMPACTION_FAILURES, &[], totals.failures);
     samples.add(&catalog::COMPACTION_READ_BYTES, &[], totals.read_bytes);

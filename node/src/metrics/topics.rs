@@ -178,7 +178,8 @@ mod tests {
         let partition = PartitionId { topic: TopicId(1), index: 0 };
         let names = ["a\"} 1\nforged{b=\"\\", "\x1b", r"\x1b"];
         let offsets = names.map(|name| (Name::parse_group(name).unwrap(), partition, 0)).into();
-        let (committed, retained) = (Committed { offsets, left_out: 0 }, BTreeMap::from([(partition, 0..2)]));
+        let committed = Committed { offsets, left_out: 0 };
+        let retained = BTreeMap::from([(partition, 0..2)]);
         let mut samples = Samples::default();
         TopicSeries::of(|_| Some("t".to_owned()), BTreeMap::new(), &committed, &retained).collect(&mut samples);
         let rendered = samples.render();

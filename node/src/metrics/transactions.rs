@@ -61,8 +61,10 @@ mod tests {
             stable_end: 10,
             high_watermark: 17,
         };
-        let (mut samples, mut unused) = (Samples::default(), 5);
-        let (held, name) = (vec![held(0, 8_000), held(1, 6_500)], |_| Some("orders".to_owned()));
+        let mut samples = Samples::default();
+        let mut unused = 5;
+        let held = vec![held(0, 8_000), held(1, 6_500)];
+        let name = |_| Some("orders".to_owned());
         assert_eq!((collect_held(&mut samples, held, name, 9_000, &mut unused), unused), (3, 2));
         let rendered = samples.render();
         let series: Vec<_> = rendered.lines().filter(|line| !line.starts_with('#')).collect();

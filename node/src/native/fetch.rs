@@ -21,7 +21,8 @@ pub(super) async fn fetch(
     request: FetchRequest,
     deadline: Instant,
 ) -> Result<SparseFetchResponse, ApiError> {
-    let (member, budget) = (session.member()?, session.fetch_budget());
+    let member = session.member()?;
+    let budget = session.fetch_budget();
     let bytes_max = session.account.fetch_bytes_max(request.max_bytes as usize);
     if bytes_max == 0 || bytes_max > limits::FETCH_BYTES_MAX {
         let message = format!("max_bytes is {bytes_max}; it must be between 1 and {}", limits::FETCH_BYTES_MAX);

@@ -77,7 +77,8 @@ impl QuorateApi for Server {
     }
 
     async fn delete_topic(self, context: Context, request: DeleteTopicRequest) -> Result<u64, ApiError> {
-        let (member, deadline) = (self.session.member()?, work_until(context.deadline));
+        let member = self.session.member()?;
+        let deadline = work_until(context.deadline);
         self.session.broker.archive.back_up(member, &[request.id], false, archive::backup_deadline(deadline)).await;
         admin::delete_topic(member, &self.session.access, request, deadline).await
     }
@@ -181,7 +182,8 @@ impl QuorateApi for Server {
     }
 
     async fn archive(self, context: Context, request: ArchiveRequest) -> Result<ArchiveStatus, ApiError> {
-        let (session, deadline) = (&self.session, work_until(context.deadline));
+        let session = &self.session;
+        let deadline = work_until(context.deadline);
         Box::pin(session.broker.archive.administer(session.member()?, &session.access, request, deadline)).await
     }
 
@@ -190,12 +192,14 @@ impl QuorateApi for Server {
     }
 
     async fn restore_topic(self, context: Context, request: RestoreTopicRequest) -> Result<RestoredTopic, ApiError> {
-        let (session, deadline) = (&self.session, work_until(context.deadline));
+        let session = &self.session;
+        let deadline = work_until(context.deadline);
         Box::pin(session.broker.archive.restore_topic(session.member()?, &session.access, request, deadline)).await
     }
 
     async fn restore(self, context: Context, request: RestoreRequest) -> Result<RestorePlan, ApiError> {
-        let (session, deadline) = (&self.session, work_until(context.deadline));
+        let session = &self.session;
+        let deadline = work_until(context.deadline);
         Box::pin(session.broker.archive.restore(session.member()?, &session.access, request, deadline)).await
     }
 

@@ -20,7 +20,8 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let hello = hear_hello(stream).await?;
-    let (mut verdict, mut admission) = (verdict_for(session, hello.wants_login), None);
+    let mut verdict = verdict_for(session, hello.wants_login);
+    let mut admission = None;
     if verdict == Verdict::Accepted && !hello.wants_login {
         match session.admit_as(session.caller.who.clone()) {
             Ok(guard) => admission = Some(guard),
@@ -58,7 +59,8 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let member = session.member().map_err(|_| HandshakeError::NotReady)?;
-    let (logins, from) = (&session.broker.logins, session.caller.from.ip());
+    let logins = &session.broker.logins;
+    let from = session.caller.from.ip();
     let binding = match &session.caller.channel {
         Channel::Plain => None,
         Channel::Tls { binding } => Some(&binding[..]),

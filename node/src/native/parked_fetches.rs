@@ -94,7 +94,9 @@ pub(super) async fn fetch_any(
     deadline: Instant,
 ) -> Result<FetchAnyResponse, ApiError> {
     let until = deadline.min(Instant::now() + request.max_wait.min(limits::FETCH_WAIT_MAX));
-    let (member, access, slots) = (session.member()?, &session.access, session.parking_budget());
+    let member = session.member()?;
+    let access = &session.access;
+    let slots = session.parking_budget();
     let new = request.fetches.into_iter().map(|fetch| park(member, &slots, access, version, fetch));
     match parked.wait(request.restart, new, until).await {
         Some(completed) => Ok(respond(member, session, version, &completed)),
@@ -135,14 +137,16 @@ fn respond(member: &Arc<Member>, session: &ClientSession, version: u16, complete
         // The client's next fetches wait for memory.
         return response;
     };
-    let (mut batches, mut remaining) = (SharedBatches::default(), RESPONSE_BYTES_MAX);
+    let mut batches = SharedBatches::default();
+    let mut remaining = RESPONSE_BYTES_MAX;
     for (fetch, entry) in zip(completed, &mut response.answers) {
         let Ok(reader) = reader(member, &session.access, fetch) else { continue };
         let reader = reader.for_version(version);
         let high_watermark = reader.visible_end();
         if let Some(size) = reader.read_cached(fetch.max_bytes as usize, remaining, &mut batches) {
             remaining -= size;
-            (entry.size, entry.high_watermark) = (size as u32, high_watermark);
+            entry.size = size as u32;
+            entry.high_watermark = high_watermark;
         }
     }
     session.count_fetched(RESPONSE_BYTES_MAX - remaining);
@@ -193,7 +197,8 @@ mod tests {
 
     #[tokio::test]
     async fn fetches_stay_parked_over_many_requests_until_their_partitions_change() {
-        let (parked, until) = (Parked::default(), Instant::now() + LONG);
+        let parked = Parked::default();
+        let until = Instant::now() + LONG;
         let (mut changes, waiting) = changing(0..3);
         changes.remove(1).send(()).unwrap();
         assert_eq!(numbers(parked.wait(false, waiting, until)).await, [1]);
@@ -205,7 +210,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_later_request_brings_fetches_and_takes_over_the_wait() {
-        let (parked, until) = (Parked::default(), Instant::now() + LONG);
+        let parked = Parked::default();
+        let until = Instant::now() + LONG;
         let (_unchanged, waiting) = changing(0..1);
         let (changes, more) = changing(1..2);
         changes.into_iter().for_each(|change| change.send(()).unwrap());
@@ -218,7 +224,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_number_of_parked_fetches_is_bounded_and_a_restart_forgets_them() {
-        let (parked, now) = (Parked::default(), Instant::now());
+        let parked = Parked::default();
+        let now = Instant::now();
         assert!(parked.wait(false, idle(PARKED_FETCHES_MAX), now).await.is_some());
         assert!(parked.wait(false, idle(1), now).await.is_none());
         assert!(parked.wait(true, idle(1), now).await.is_some());
@@ -227,7 +234,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_response_completes_a_bounded_number_of_fetches() {
-        let (parked, until) = (Parked::default(), Instant::now() + LONG);
+        let parked = Parked::default();
+        let until = Instant::now() + LONG;
         let count = 3 * COMPLETED_MAX;
         let ready = (0..count as u64).map(|number| Ok(std::future::ready(fetch(number)).boxed()));
         let mut completed = parked.wait(false, ready.collect::<Vec<_>>().into_iter(), until).await.unwrap();
@@ -240,7 +248,8 @@ mod tests {
 
     #[tokio::test]
     async fn nothing_is_kept_for_fetches_that_complete_immediately() {
-        let (parked, until) = (Parked::default(), Instant::now() + LONG);
+        let parked = Parked::default();
+        let until = Instant::now() + LONG;
         let count = 3 * COMPLETED_MAX;
         let new = idle(1).chain((0..count as u64).map(|number| Err(fetch(number)))).collect::<Vec<_>>();
         assert_eq!(parked.wait(false, new.into_iter(), until).await.unwrap().len(), count);

@@ -48,7 +48,8 @@ pub(super) async fn commit_offsets(
     let InTransaction { id, request: TransactionOffsets { producer, group, member, member_epoch, offsets, .. } } =
         request;
     let offset = |(partition, offset)| (partition, KafkaOffset { offset, leader_epoch: -1, metadata: String::new() });
-    let (writer, offsets) = (Writer { id, adds: true }, offsets.into_iter().map(offset).collect());
+    let writer = Writer { id, adds: true };
+    let offsets = offsets.into_iter().map(offset).collect();
     Ok(transactions::commit_offsets(
         session,
         writer,

@@ -210,7 +210,8 @@ async fn a_trim_and_a_compaction_are_audited_although_their_client_cancels_them(
 #[tokio::test(flavor = "multi_thread")]
 async fn only_an_administrator_lifts_a_protection_and_both_steps_are_audited() {
     let closed = Closed::start(1).await;
-    let (bob, orders) = (closed.client("bob", &["manage shop/*"]).await, TopicName::parse("shop/orders").unwrap());
+    let bob = closed.client("bob", &["manage shop/*"]).await;
+    let orders = TopicName::parse("shop/orders").unwrap();
     bob.create_topic(&orders, TopicConfig { replication_factor: 1, ..TopicConfig::default() }).await.unwrap();
     let set = |value| TopicAlteration::default().option("protected", value);
     bob.alter_topic(&orders, &set("true")).await.unwrap();

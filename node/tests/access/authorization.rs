@@ -47,12 +47,14 @@ async fn each_call_is_answered_to_those_who_may_make_it_and_to_nobody_else() {
     let transactions = transactions_topic(&closed.admin, &closed.api("founder", &["admin"]).await).await;
     let place = Targets { topic, groups, transactions, peer };
     for (number, sample) in samples(&place).into_iter().enumerate().filter(|(_, sample)| !sample.needed.is_empty()) {
-        let (kind, rights) = (sample.kind(), sample.too_few);
+        let kind = sample.kind();
+        let rights = sample.too_few;
         let refused = refusal(&closed, format!("few-{number}"), rights, sample).await;
         assert!(refused.is_some(), "{kind} was answered to one with {rights:?}");
     }
     for (number, sample) in samples(&place).into_iter().enumerate() {
-        let (kind, rights) = (sample.kind(), sample.needed);
+        let kind = sample.kind();
+        let rights = sample.needed;
         let refused = refusal(&closed, format!("enough-{number}"), rights, sample).await;
         assert_eq!(refused, None, "{kind} by one with {rights:?}");
     }

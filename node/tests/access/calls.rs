@@ -102,7 +102,9 @@ fn open_to_users() -> Vec<Sample> {
 }
 
 fn on_topics(topic: TopicId) -> Vec<Sample> {
-    let (partition, id, name) = (0, topic, orders);
+    let partition = 0;
+    let id = topic;
+    let name = orders;
     let produce =
         ProduceRequest { topic, partition, batch: Vec::new().into(), expected_end_offset: None, timeout: WAIT };
     let fetch = FetchRequest {
@@ -183,7 +185,8 @@ fn on_topics(topic: TopicId) -> Vec<Sample> {
 }
 
 fn on_groups(place: &Targets) -> Vec<Sample> {
-    let (group, member) = (|| name("billing"), MemberId(1));
+    let group = || name("billing");
+    let member = MemberId(1);
     let coordinator = PartitionId { topic: place.groups, index: coordinator_of(&group()) };
     let ask = |request, needed, too_few| {
         sample(Call::Coordinate { request: CoordinatorRequest { coordinator, request } }, needed, too_few)
@@ -225,13 +228,15 @@ fn on_transactions(place: &Targets) -> Vec<Sample> {
     const OWNER: &[&str] = &["write transaction:billing-1"];
     const WRITER: &[&str] = &["write transaction:billing-1", "write shop/orders"];
     const READER: &[&str] = &["write transaction:billing-1", "read group:billing", "read shop/orders"];
-    let (id, producer) = (|| TransactionalId::parse("billing-1").unwrap(), ProducerEpoch { id: 1, epoch: 0 });
+    let id = || TransactionalId::parse("billing-1").unwrap();
+    let producer = ProducerEpoch { id: 1, epoch: 0 };
     let coordinator = PartitionId { topic: place.transactions, index: transaction_coordinator_of(&id()) };
     let ask = |operation, needed, too_few| {
         sample(Call::CoordinateTransaction { request: TransactionRequest { coordinator, operation } }, needed, too_few)
     };
     let produce = |too_few| {
-        let (topic, batch) = (place.topic, Vec::new().into());
+        let topic = place.topic;
+        let batch = Vec::new().into();
         let request = ProduceRequest { topic, partition: 0, batch, expected_end_offset: None, timeout: WAIT };
         sample(Call::ProduceInTransaction { request: InTransaction { id: id(), request } }, WRITER, too_few)
     };
@@ -270,13 +275,15 @@ fn on_transactions(place: &Targets) -> Vec<Sample> {
 }
 
 fn on_the_cluster(place: &Targets) -> Vec<Sample> {
-    let (topic, node) = (place.topic, NodeId(1));
+    let topic = place.topic;
+    let node = NodeId(1);
     let recover = RecoverRequest { topic, partition: 0, survivor: ReplicaId(1), log_end_offset: 0 };
     let verifier = InvitationVerifier { stored_key: [1; 32], cluster_key: [2; 32] };
     let another = format!("sha256:{}", "0f".repeat(32)).parse().unwrap();
     let login = LoginName::parse("nobody/laptop").unwrap();
     let certificate = SecurityRequest::SetCertificate { login, key: ClientKey([7; 32]), lifetime: None, only: None };
-    let (nobody, token) = (|| name("nobody"), || LoginName::parse("nobody/ci").unwrap());
+    let nobody = || name("nobody");
+    let token = || LoginName::parse("nobody/ci").unwrap();
     let monitor = || Grant::parse("monitor").unwrap();
     let create = SecurityRequest::CreateUser { user: name("newcomer"), grants: Vec::new(), password: None };
     let credential = SecurityRequest::SetCredential {

@@ -50,7 +50,8 @@ fn named(common_name: &str) -> CertificateParams {
 impl Known {
     async fn start() -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let (mut params, key) = (named("clients"), KeyPair::generate().unwrap());
+        let mut params = named("clients");
+        let key = KeyPair::generate().unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let ca = directory.path().join("clients.pem");
         save(&ca, "CERTIFICATE", params.self_signed(&key).unwrap().der());
@@ -60,7 +61,9 @@ impl Known {
         let [address, peer, http] =
             [0, 1, 2].map(|at: usize| Address::parse(&format!("127.0.0.1:{}", ports[at])).unwrap());
         let mut config = NodeConfig::new(directory.path().join("node"));
-        (config.listen, config.peer_listen, config.http_listen) = (address.clone(), peer, Some(http.clone()));
+        config.listen = address.clone();
+        config.peer_listen = peer;
+        config.http_listen = Some(http.clone());
         config.tls.client_ca = Some(ca);
         let store = Arc::new(MemoryStore::default());
         let store = OpenStore::new(move |_: &Path| Ok(store.mount()));
@@ -73,7 +76,8 @@ impl Known {
 
     /// Creates a certificate with this common name, either signed by the client CA or self-signed.
     fn certificate(&self, file: &str, common_name: &str, is_signed: bool) -> Login {
-        let (params, key) = (named(common_name), KeyPair::generate().unwrap());
+        let params = named(common_name);
+        let key = KeyPair::generate().unwrap();
         let made = if is_signed { params.signed_by(&key, &self.authority) } else { params.self_signed(&key) };
         save(&self.path(file, "pem"), "CERTIFICATE", made.unwrap().der());
         save(&self.path(file, "key"), "PRIVATE KEY", &key.serialize_der());
@@ -209,7 +213,8 @@ async fn a_login_counts_instead_of_the_certificate_below_it() {
 async fn a_revoked_certificate_does_not_count_by_its_authority() {
     let known = Known::start().await;
     known.admin.create_user(&name("carla"), &grants(&["manage shop/*"]), None).await.unwrap();
-    let (login, laptop) = (known.certificate("laptop", "carla", true), LoginName::parse("carla/laptop").unwrap());
+    let login = known.certificate("laptop", "carla", true);
+    let laptop = LoginName::parse("carla/laptop").unwrap();
     known.admin.set_certificate(&laptop, known.key("laptop"), None, Some(&grants(&["read shop/*"]))).await.unwrap();
     assert_eq!(known.who(&login).await, "carla/laptop");
 
@@ -237,7 +242,8 @@ async fn connections_by_the_name_in_a_certificate_end_once_its_key_is_known() {
     known.admin.create_user(&name("carla"), &grants(&["manage orders"]), None).await.unwrap();
     known.certificate("laptop", "carla", true);
     known.certificate("phone", "carla", true);
-    let (ending, mut staying) = (known.served("laptop").await, known.served("phone").await);
+    let ending = known.served("laptop").await;
+    let mut staying = known.served("phone").await;
     let (mut logged_in, binding) = known.showing("laptop", &known.address).await;
     let Credentials { login, secret, .. } = &known.credentials;
     connect_client_as(&mut logged_in, (&login.to_string(), secret), Some(&binding), PATIENCE).await.unwrap();

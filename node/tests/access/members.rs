@@ -21,7 +21,8 @@ async fn requests(client: &Client, partition: PartitionId) -> [GroupRequest; 3] 
     let group = || name("shared");
     let described = client.group(&group()).await.unwrap();
     let [member] = &described.members[..] else { panic!("{described:?}") };
-    let (member, epoch) = (member.id, member.epoch);
+    let epoch = member.epoch;
+    let member = member.id;
     let owned = vec![partition];
     let heartbeat = Heartbeat { group: group(), member, epoch, join: None, was: None, owned, max_wait: Duration::ZERO };
     [

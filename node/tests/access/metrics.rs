@@ -89,9 +89,12 @@ impl Monitored {
         let [client, peer, http] =
             quorate_testing::free_ports(3).unwrap().try_into().map(|ports: [u16; 3]| ports.map(address)).unwrap();
         let mut config = NodeConfig::new(directory.path());
-        (config.listen, config.peer_listen, config.http_listen) = (client.clone(), peer, Some(http.clone()));
+        config.listen = client.clone();
+        config.peer_listen = peer;
+        config.http_listen = Some(http.clone());
         configure(&mut config);
-        let (store, is_far) = (Arc::new(MemoryStore::default()), Arc::new(AtomicBool::new(true)));
+        let store = Arc::new(MemoryStore::default());
+        let is_far = Arc::new(AtomicBool::new(true));
         let store = OpenStore::new(move |_: &Path| Ok(store.mount()));
         let net = Arc::new(Wide { http: http.clone(), is_far: is_far.clone() });
         let seams = Seams { vfs: Disk::default().vfs(), store, net, build, ..Seams::default() };
@@ -146,7 +149,8 @@ async fn a_closed_cluster_shows_its_metrics_to_its_own_machine_and_to_those_who_
     let plain = node.get("/metrics", None, &basic("admin", credentials.secret.expose())).await;
     assert!(plain.starts_with("HTTP/1.1 403") && plain.contains("https://"), "{plain}");
     for path in ["/livez", "/readyz"] {
-        let (began, mut free) = (Instant::now(), node.get(path, None, "").await);
+        let began = Instant::now();
+        let mut free = node.get(path, None, "").await;
         // Creating the first user creates the audit topic, whose replica may still be opening.
         while free.contains("being opened") && began.elapsed() < PATIENCE {
             sleep(Duration::from_millis(20)).await;

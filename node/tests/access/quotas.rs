@@ -29,9 +29,11 @@ async fn connect(closed: &Closed, user: &str, secret: &Secret) -> Result<TcpStre
 #[tokio::test(flavor = "multi_thread")]
 async fn connections_above_the_quota_are_refused_and_another_user_at_the_same_address_gets_in() {
     let closed = Closed::start(1).await;
-    let (bob, carol) = (closed.user("bob", &[]).await, closed.user("carol", &[]).await);
+    let bob = closed.user("bob", &[]).await;
+    let carol = closed.user("carol", &[]).await;
     closed.admin.set_quota(&of("bob"), &[(QuotaKind::Connections, Some(5))]).await.unwrap();
-    let (mut connected, mut refused) = (Vec::new(), 0);
+    let mut connected = Vec::new();
+    let mut refused = 0;
     for _ in 0..15 {
         match connect(&closed, "bob", &bob).await {
             Ok(stream) => connected.push(stream),
@@ -71,7 +73,8 @@ async fn a_quota_delays_appends_and_neither_loses_nor_fails_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_stays_in_its_group_while_its_client_is_throttled() {
     let closed = Closed::start(1).await;
-    let (bob, group) = (closed.client("bob", &["manage orders", "read group:*"]).await, name("app"));
+    let bob = closed.client("bob", &["manage orders", "read group:*"]).await;
+    let group = name("app");
     let topic = TopicName::parse("orders").unwrap();
     bob.create_topic(&topic, TopicConfig { partitions: 20, replication_factor: 1, ..TopicConfig::default() })
         .await
@@ -80,7 +83,8 @@ async fn a_member_stays_in_its_group_while_its_client_is_throttled() {
     let members = async || -> Vec<_> {
         closed.admin.group(&group).await.unwrap().members.iter().map(|member| member.id).collect()
     };
-    let (before, producer) = (members().await, bob.producer(&topic).build().await.unwrap());
+    let before = members().await;
+    let producer = bob.producer(&topic).build().await.unwrap();
     closed.admin.set_quota(&of("bob"), &[(QuotaKind::In, Some(1 << 20))]).await.unwrap();
     let mut deliveries = Vec::new();
     for key in 0..20 {

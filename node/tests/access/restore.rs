@@ -16,7 +16,9 @@ async fn start(directory: &Path, configure: impl FnOnce(&mut NodeConfig)) -> (No
     let ports = quorate_testing::free_ports(2).unwrap();
     let address = |port: u16| Address::parse(&format!("127.0.0.1:{port}")).unwrap();
     let mut config = NodeConfig::new(directory);
-    (config.listen, config.peer_listen, config.http_listen) = (address(ports[0]), address(ports[1]), None);
+    config.listen = address(ports[0]);
+    config.peer_listen = address(ports[1]);
+    config.http_listen = None;
     configure(&mut config);
     let store = Arc::new(MemoryStore::default());
     let seams =
@@ -45,7 +47,8 @@ async fn a_restored_cluster_has_the_users_of_its_source_and_is_never_open() {
     let (source, address, owner) =
         start(&directory.path().join("source"), |config| config.archive.url = url.clone()).await;
     poll(async || owner.archive(ArchiveRequest::Enable { interval: SECOND, keep: 600 * SECOND }).await.ok()).await;
-    let (credentials, reader) = (require_login(&address).await.unwrap(), Name::parse("reader").unwrap());
+    let credentials = require_login(&address).await.unwrap();
+    let reader = Name::parse("reader").unwrap();
     owner.create_user(&reader, &["read orders".parse().unwrap()], None).await.unwrap();
     owner.set_quota(&QuotaOf::User(reader), &[(QuotaKind::ALL[0], Some(1 << 20))]).await.unwrap();
     let round = owner.archive(ArchiveRequest::Now).await.unwrap().next_round;

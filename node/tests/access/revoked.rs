@@ -109,7 +109,8 @@ async fn a_fetch_that_waits_gets_no_record_that_comes_after_its_right_has_gone()
     let secret = closed.user("bob", &["read shop/*"]).await;
     let api = QuorateApiClient::from(connect(&closed.addresses[0], "bob", &secret).await);
     let fetch = |offset| {
-        let (partition, serve_from) = (0, ServeFrom::AnyReplica);
+        let partition = 0;
+        let serve_from = ServeFrom::AnyReplica;
         let request =
             FetchRequest { topic, partition, offset, max_bytes: 1_024, min_bytes: 1, max_wait: PATIENCE, serve_from };
         api.fetch(tarpc::context::current(), request)

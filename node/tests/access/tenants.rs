@@ -52,7 +52,8 @@ async fn two_tenants_see_nothing_of_each_other() {
         let may_manage = |stream| rights.hold(&Grant::Topics(TopicRight::Manage, TopicPattern::from(&topic(stream))));
         assert_eq!([own, other].map(may_manage), [true, false]);
         // Other tenants' resources look the same as resources that do not exist.
-        let (existing, missing) = (topic(other), topic("nobody"));
+        let existing = topic(other);
+        let missing = topic("nobody");
         let [(code, message), (missing_code, missing_message)] =
             [refusal(client.topic(&existing).await), refusal(client.topic(&missing).await)];
         assert_eq!((code, missing_code), (ErrorCode::UnknownTopic, ErrorCode::UnknownTopic));
@@ -71,7 +72,8 @@ async fn two_tenants_see_nothing_of_each_other() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_missing_permission_is_reported_as_such() {
     let closed = Closed::start(1).await;
-    let (ledger, group) = (topic("shop"), name("billing"));
+    let ledger = topic("shop");
+    let group = name("billing");
     let config = TopicConfig { replication_factor: 1, ..TopicConfig::default() };
     let id = closed.admin.create_topic(&ledger, config).await.unwrap().id;
     let producer = closed.admin.producer(&ledger).build().await.unwrap();

@@ -25,9 +25,11 @@ async fn proxy(node: Address, authority: Fingerprint) -> (Address, Fingerprint) 
     let key = KeyPair::generate().unwrap();
     let made = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap().self_signed(&key).unwrap();
     let certificate = NodeCertificate::from_der([made.der().to_vec()], key.serialize_der()).unwrap();
-    let (fingerprint, shown) = (certificate.fingerprint(), Arc::new(ShownCertificate::default()));
+    let fingerprint = certificate.fingerprint();
+    let shown = Arc::new(ShownCertificate::default());
     shown.set(certificate);
-    let (server, client) = (TlsServer::new(shown, &[]).unwrap(), TlsClient::new(Tls::pinned(authority)));
+    let server = TlsServer::new(shown, &[]).unwrap();
+    let client = TlsClient::new(Tls::pinned(authority));
     let (listener, address) = listen().await;
     tokio::spawn(async move {
         loop {

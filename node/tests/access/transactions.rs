@@ -136,7 +136,8 @@ async fn a_tenant_neither_sees_nor_joins_the_transaction_of_another() {
     let shop = [closed.api("shop", &["write transaction:shop-*", "write orders"]).await];
     let bank = [closed.api("bank", &["write transaction:bank-*", "write orders"]).await];
     let topic = transactions_topic(&closed.admin, &shop[0]).await;
-    let (of_shop, of_bank) = (Writer::init(&shop, topic, "shop-1").await, Writer::init(&bank, topic, "bank-1").await);
+    let of_shop = Writer::init(&shop, topic, "shop-1").await;
+    let of_bank = Writer::init(&bank, topic, "bank-1").await;
     at_leader(&shop, async |api| of_shop.append(api, orders, 0).await).await;
 
     // The permission on its own id does not cover the producer of another id, even where that is enlisted already.
@@ -173,7 +174,8 @@ async fn a_forced_abort_is_audited() {
     at_leader(&shop, async |api| writer.append(api, orders, 0).await).await;
 
     let abort = || TransactionOperation::Abort { id: writer.id.clone() };
-    let (monitor, operator) = (closed.api("monitor", &["monitor"]).await, closed.api("operator", &["admin"]).await);
+    let monitor = closed.api("monitor", &["monitor"]).await;
+    let operator = closed.api("operator", &["admin"]).await;
     let error = coordinate(&monitor, writer.coordinator, abort()).await.unwrap_err();
     assert!(error.message.contains("write transaction:shop-1"), "{error}");
     assert_eq!(coordinate(&operator, writer.coordinator, abort()).await, Ok(TransactionResponse::Aborted(true)));
@@ -188,7 +190,8 @@ async fn a_forced_abort_is_audited() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_older_client_reads_up_to_the_first_transaction_and_is_then_told_to_upgrade() {
     let cluster = Cluster::start(1).await.unwrap();
-    let (client, address) = (cluster.client().await.unwrap(), Address::parse(&cluster.servers()).unwrap());
+    let client = cluster.client().await.unwrap();
+    let address = Address::parse(&cluster.servers()).unwrap();
     let (orders, topic) = create_orders(&client, 1).await;
     client.append(&orders).records([Record::new("plain", 0)]).await.unwrap();
     let new = [connect_in(TRANSACTIONS_SINCE, &address).await];
@@ -204,7 +207,8 @@ async fn an_older_client_reads_up_to_the_first_transaction_and_is_then_told_to_u
         response.batches
     };
     let fetch = async |offset| {
-        let (max_bytes, max_wait) = (1 << 20, Duration::ZERO);
+        let max_bytes = 1 << 20;
+        let max_wait = Duration::ZERO;
         let request = FetchRequest { topic, partition: 0, offset, max_bytes, min_bytes: 1, max_wait, serve_from };
         let sparse = old.fetch_sparse(within(), request.clone()).await.unwrap().map(|sparse| sparse.response);
         [old.fetch(within(), request).await.unwrap(), sparse]
@@ -247,7 +251,8 @@ async fn transactions_are_rejected_until_the_cluster_has_reached_their_level() {
     let (orders, topic) = create_orders(&client, 1).await;
     client.append(&orders).records([Record::new("plain", 0)]).await.unwrap();
     let api = connect_in(TRANSACTIONS_SINCE, &node.client).await;
-    let (id, partition) = (TransactionalId::parse("billing").unwrap(), PartitionId { topic, index: 0 });
+    let id = TransactionalId::parse("billing").unwrap();
+    let partition = PartitionId { topic, index: 0 };
     let writer = Writer { id, coordinator: partition, producer: ProducerEpoch { id: 1, epoch: 0 } };
     for message in [
         api.transactions_topic(within(), true).await.unwrap().unwrap_err().message,

@@ -29,15 +29,21 @@ impl Nodes {
         let address = |port: &u16| Address::parse(&format!("127.0.0.1:{port}")).unwrap();
         let ports: Vec<Address> = quorate_testing::free_ports(3 * count).unwrap().iter().map(address).collect();
         let mut groups = ports.chunks(usize::from(count)).map(<[Address]>::to_vec);
-        let (clients, peers, http) = (groups.next().unwrap(), groups.next().unwrap(), groups.next().unwrap());
-        let (mut directories, mut starts) = (Vec::new(), Vec::new());
+        let clients = groups.next().unwrap();
+        let peers = groups.next().unwrap();
+        let http = groups.next().unwrap();
+        let mut directories = Vec::new();
+        let mut starts = Vec::new();
         for at in 0..usize::from(count) {
             let directory = tempfile::tempdir().unwrap();
             let mut config = NodeConfig::new(directory.path());
-            (config.listen, config.peer_listen) = (clients[at].clone(), peers[at].clone());
-            (config.http_listen, config.seeds) = (Some(http[at].clone()), peers.clone());
+            config.listen = clients[at].clone();
+            config.peer_listen = peers[at].clone();
+            config.http_listen = Some(http[at].clone());
+            config.seeds = peers.clone();
             configure(&mut config);
-            let (store, disk) = (Arc::new(MemoryStore::default()), Disk::default());
+            let store = Arc::new(MemoryStore::default());
+            let disk = Disk::default();
             disk.set_capacity(Some(1 << 40));
             let store = OpenStore::new(move |_: &Path| Ok(store.mount()));
             let seams = Seams { vfs: disk.vfs(), store, build: build(at), ..Seams::default() };

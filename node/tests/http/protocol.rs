@@ -13,7 +13,8 @@ const LARGE: usize = 16 << 20;
 #[tokio::test(flavor = "multi_thread")]
 async fn an_early_response_reaches_a_client_that_sends_everything_first() {
     let nodes = Nodes::start(1).await;
-    let (body, large_header) = ("x".repeat(LARGE), format!("Cookie: {}\r\n", "x".repeat(1 << 20)));
+    let body = "x".repeat(LARGE);
+    let large_header = format!("Cookie: {}\r\n", "x".repeat(1 << 20));
     for (line, headers, expected) in [
         ("POST /livez", "", 405),
         ("GET /livez", "", 200),

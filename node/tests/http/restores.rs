@@ -47,7 +47,8 @@ async fn positions_in_the_lost_history_are_rejected_and_earlier_ones_stay_valid(
     let append = async |to: &Address, tag: &str| call(to, "POST /keys/a/records", tag, "etag: ").await;
     let read =
         async |to: &Address, from: &str| call(to, &format!("GET /records?from={from}"), "", "quorate-next: ").await;
-    let (directory, hour) = (tempfile::tempdir().unwrap(), Duration::from_secs(3_600));
+    let directory = tempfile::tempdir().unwrap();
+    let hour = Duration::from_secs(3_600);
     let url = Some(directory.path().join("archive").display().to_string());
     let (node, http, client) =
         start(&directory.path().join("old"), ArchiveConfig { url: url.clone(), ..ArchiveConfig::default() }).await;
@@ -56,7 +57,8 @@ async fn positions_in_the_lost_history_are_rejected_and_earlier_ones_stay_valid(
         .create_topic_with_options(&"events".parse().unwrap(), config, TopicOptionChanges::new().index_keys())
         .await
         .unwrap();
-    let (kept_tag, kept_cursor) = (append(&http, "").await.1, read(&http, "first").await.1);
+    let kept_tag = append(&http, "").await.1;
+    let kept_cursor = read(&http, "first").await.1;
     client.archive(ArchiveRequest::Enable { interval: hour, keep: hour }).await.unwrap();
     let point = async {
         while client.archive(ArchiveRequest::Status).await.unwrap().point.is_none() {
@@ -64,7 +66,8 @@ async fn positions_in_the_lost_history_are_rejected_and_earlier_ones_stay_valid(
         }
     };
     timeout(PATIENCE, point).await.unwrap();
-    let (lost_tag, lost_cursor) = (append(&http, &kept_tag).await.1, read(&http, "first").await.1);
+    let lost_tag = append(&http, &kept_tag).await.1;
+    let lost_cursor = read(&http, "first").await.1;
     let lost_end = call(&http, "GET /partitions/0", "", "etag: ").await.1;
     assert_eq!([&kept_tag, &lost_tag, &lost_end], ["\"0\"", "\"1\"", "\"2\""]);
     node.stop().await;

@@ -17,7 +17,8 @@ async fn records_of_an_older_node_are_refused_with_what_to_do() {
     let older = PeerVersions { max: 10, ..Build::default().peer_versions };
     let build = |at| if at == 1 { Build { peer_versions: older, ..Build::default() } } else { Build::default() };
     let nodes = Nodes::built(2, build, |_| {}).await;
-    let (client, orders) = (nodes.client().await, TopicName::parse("orders").unwrap());
+    let client = nodes.client().await;
+    let orders = TopicName::parse("orders").unwrap();
     let config = TopicConfig { partitions: 2, replication_factor: 1, ..TopicConfig::default() };
     client.create_topic(&orders, config).await.unwrap();
     let producer = client.producer(&orders).build().await.unwrap();

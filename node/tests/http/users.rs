@@ -45,7 +45,8 @@ impl Closed {
         let token = LoginName::parse(&format!("{user}/ci")).unwrap();
         let secret = self.admin.create_token(&token, None, None).await.unwrap();
         let login = BASE64_STANDARD.encode(format!("{token}:{}", secret.expose()));
-        let (header, began) = (format!("Authorization: Basic {login}\r\n"), Instant::now());
+        let header = format!("Authorization: Basic {login}\r\n");
+        let began = Instant::now();
         for node in 1..=3 {
             while status(&ask(&self.http(node), "GET /v1/cluster", &header, "").await) == 401 {
                 assert!(began.elapsed() < PATIENCE, "node {node} does not know {token}");

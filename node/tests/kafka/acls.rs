@@ -157,7 +157,8 @@ async fn acls_on_transactional_ids_map_to_the_permission_to_write_transactions()
 #[tokio::test(flavor = "multi_thread")]
 async fn what_no_right_stands_for_is_refused_with_the_reason_and_the_rest_is_done() {
     let (server, mut client) = administered().await;
-    let (read, cluster) = (|| acl(TOPIC, "orders", READ), "kafka-cluster");
+    let read = || acl(TOPIC, "orders", READ);
+    let cluster = "kafka-cluster";
     let refused = [
         (CreateAclsRequestAcl { permission_type: DENY, ..read() }, "DENY ACLs are not supported"),
         (CreateAclsRequestAcl { host: "10.0.0.1".to_owned(), ..read() }, "10.0.0.1"),

@@ -286,7 +286,8 @@ async fn partitions_are_added_and_never_taken_away() {
     let requests =
         [vec![grow(6), grow(7)], vec![grow(5)], vec![grow(2)], vec![grow(-1)], vec![grow(i32::MAX), unknown]];
     for validate_only in [true, false] {
-        let (mut codes, twice) = (Vec::new(), ErrorCode::INVALID_REQUEST);
+        let mut codes = Vec::new();
+        let twice = ErrorCode::INVALID_REQUEST;
         for topics in requests.clone() {
             let request = CreatePartitionsRequest { topics, validate_only, timeout_ms: 10_000 };
             codes.extend(client.call(3, &request).await.results.iter().map(|result| result.error_code));

@@ -59,8 +59,10 @@ async fn a_member_of_a_group_is_its_users_own() {
     server.with_topic("orders", 1).await;
     server.coordinates("billing").await;
     let rights = ["read orders", "read group:billing"];
-    let (anna, bob) = (create_user(&server, "anna", &rights).await, create_user(&server, "bob", &rights).await);
-    let (mut anna, mut bob) = (log_in(&server, "anna", &anna).await, log_in(&server, "bob", &bob).await);
+    let anna = create_user(&server, "anna", &rights).await;
+    let bob = create_user(&server, "bob", &rights).await;
+    let mut anna = log_in(&server, "anna", &anna).await;
+    let mut bob = log_in(&server, "bob", &bob).await;
     let beat = |member_epoch| ConsumerGroupHeartbeatRequest {
         group_id: "billing".to_owned(),
         member_id: "member".to_owned(),

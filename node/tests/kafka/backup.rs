@@ -11,11 +11,13 @@ use crate::server::Server;
 #[tokio::test(flavor = "multi_thread")]
 async fn deleted_topics_are_complete_in_a_format_that_all_nodes_can_read() {
     for (level, format) in [(11, 1), (12, 2)] {
-        let (archive, hour) = (tempfile::tempdir().unwrap(), Duration::from_secs(3_600));
+        let archive = tempfile::tempdir().unwrap();
+        let hour = Duration::from_secs(3_600);
         let build = Build { levels: Levels { min: 1, max: level }, ..Build::default() };
         let url = archive.path().display().to_string();
         let server = Server::built(build, |config| config.archive.url = Some(url)).await;
-        let (sdk, mut client) = (server.sdk().await, server.with_topic("orders", 1).await);
+        let sdk = server.sdk().await;
+        let mut client = server.with_topic("orders", 1).await;
         let status = sdk.archive(ArchiveRequest::Enable { interval: hour, keep: hour }).await.unwrap();
         let orders = "orders".parse().unwrap();
         assert!(sdk.back_up_before_deletion(&orders).await.unwrap());

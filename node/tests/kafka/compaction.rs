@@ -89,14 +89,16 @@ impl Partition {
     /// Reads as a Kafka consumer until its position is the end offset. Shows the offset and the key of each record, a
     /// `-` after a tombstone, and `|` with the offset of a filler.
     async fn read(&mut self) -> String {
-        let (mut position, mut found) = (ask(&mut self.client, TOPIC, -2).await.1, Vec::new());
+        let mut position = ask(&mut self.client, TOPIC, -2).await.1;
+        let mut found = Vec::new();
         let end = ask(&mut self.client, TOPIC, -1).await.1;
         while position < end {
             let response = self.client.fetch(&fetch(TOPIC, [(0, position)], PATIENCE)).await.remove(0);
             if response.error_code == ErrorCode::OFFSET_OUT_OF_RANGE {
                 return "deleted during the read".to_owned();
             }
-            let (batches, before) = (response.records.unwrap().into_bytes(), position);
+            let batches = response.records.unwrap().into_bytes();
+            let before = position;
             if is_filler(&batches, end - 1) {
                 found.push(format!("|{}", end - 1));
                 break;
@@ -336,7 +338,8 @@ async fn a_failed_pass_raises_a_condition_and_is_retried() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slow_pass_becomes_overdue_and_is_cancelled_with_its_policy_or_its_topic() {
     let slow = |config: &mut NodeConfig| {
-        (config.compaction.bytes_per_second, config.compaction.overdue_after) = (1 << 10, Duration::from_secs(1));
+        config.compaction.bytes_per_second = 1 << 10;
+        config.compaction.overdue_after = Duration::from_secs(1);
     };
     let mut partition = Partition::configured(&[COMPACT, EAGER], slow).await;
     // A pass reads these records twice, in 30 s.

@@ -84,7 +84,8 @@ async fn consumers_hear_what_they_can_act_on() {
     let server = Server::start().await;
     let mut client = server.with_topic("known", 1).await;
     client.produce("known", 0, batch(["a", "b"], ProducerStamp::NONE)).await;
-    let (range, unknown) = (ErrorCode::OFFSET_OUT_OF_RANGE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    let range = ErrorCode::OFFSET_OUT_OF_RANGE;
+    let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
     for offset in [3, -5] {
         assert_eq!(client.fetch(&fetch("known", [(0, offset)], PATIENCE)).await[0].error_code, range);
     }

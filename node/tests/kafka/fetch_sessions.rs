@@ -62,7 +62,8 @@ async fn a_session_ends_when_it_is_closed_skips_an_epoch_or_outgrows_a_request()
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fetch_without_a_session_waits_for_records_whatever_its_id() {
     let server = Server::start().await;
-    let (mut client, mut producer) = (server.with_topic("orders", 1).await, server.with_topic("other", 1).await);
+    let mut client = server.with_topic("orders", 1).await;
+    let mut producer = server.with_topic("other", 1).await;
     let sent = client.send(FETCH, &FetchRequest { max_wait_ms: 20_000, ..request(-1, -1, [(0, 0)]) }).await;
     producer.produce("orders", 0, batch(["later"], ProducerStamp::NONE)).await;
     let response: FetchResponse = client.receive(&sent).await;

@@ -37,7 +37,8 @@ fn orders() -> TopicName {
 #[tokio::test(flavor = "multi_thread")]
 async fn any_text_names_a_group_of_each_protocol() {
     let server = Server::start().await;
-    let (mut client, sdk) = (server.with_topic("orders", 1).await, server.sdk().await);
+    let mut client = server.with_topic("orders", 1).await;
+    let sdk = server.sdk().await;
     let long = "é".repeat(GROUP_NAME_BYTES_MAX / 2 - 1);
     let names = ["shop::orders", "$Default", "a/b c#@%*", "-x", "\0\x1b[2J\n", &long];
     for name in names {
@@ -97,7 +98,8 @@ async fn older_clients_get_only_the_groups_and_permissions_that_they_can_decode(
     server.with_topic("orders", 1).await;
     let sdk = server.sdk().await;
     let partition = PartitionId { topic: sdk.topic(&orders()).await.unwrap().id, index: 0 };
-    let (plain, index) = (group(GROUP), coordinator_of(&group(GROUP)));
+    let plain = group(GROUP);
+    let index = coordinator_of(&group(GROUP));
     let free = (0..).map(|number| group(&format!("a {number}"))).find(|name| coordinator_of(name) == index).unwrap();
     for name in [&plain, &free] {
         sdk.reset_group(name, &[(partition, Some(0))]).await.unwrap();
@@ -107,7 +109,8 @@ async fn older_clients_get_only_the_groups_and_permissions_that_they_can_decode(
     sdk.create_user(&bob, &grants, None).await.unwrap();
     assert!(sdk.users().await.unwrap().iter().any(|user| user.grants.contains(&grants[0])));
 
-    let (api, context) = (older_client(&server).await, tarpc::context::current);
+    let api = older_client(&server).await;
+    let context = tarpc::context::current;
     let topic = api.consumer_groups_topic(context()).await.unwrap().unwrap();
     let list = CoordinatorRequest { coordinator: PartitionId { topic, index }, request: GroupRequest::List };
     let GroupResponse::Groups(groups) = api.coordinate(context(), list).await.unwrap().unwrap() else { panic!() };
@@ -121,7 +124,8 @@ async fn older_clients_get_only_the_groups_and_permissions_that_they_can_decode(
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_that_older_nodes_cannot_read_is_stored() {
     let server = Server::built(Build { levels: Levels { min: 1, max: 6 }, ..Build::default() }, |_| {}).await;
-    let (mut bootstrap, sdk) = (server.with_topic("orders", 1).await, server.sdk().await);
+    let mut bootstrap = server.with_topic("orders", 1).await;
+    let sdk = server.sdk().await;
     let mut client = connect_to_coordinator(&mut bootstrap).await;
     assert_eq!(commit(&mut client, -1, String::new(), None, -2, "").await, ErrorCode::OFFSET_OUT_OF_RANGE);
     let found = client.call(3, &FindCoordinatorRequest { key: "a b".to_owned(), ..Default::default() }).await;

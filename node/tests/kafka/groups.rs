@@ -77,7 +77,8 @@ impl Member {
                     self.id = response.member_id;
                 }
                 ErrorCode::NONE => {
-                    (self.id, self.generation) = (response.member_id, response.generation_id);
+                    self.id = response.member_id;
+                    self.generation = response.generation_id;
                     self.members = response.members.into_iter().map(|member| member.member_id).collect();
                     return ErrorCode::NONE;
                 }
@@ -126,7 +127,9 @@ impl Member {
     }
 
     async fn commit(&mut self, offset: i64, metadata: &str) -> ErrorCode {
-        let (generation, id, instance) = (self.generation, self.id.clone(), self.instance.clone());
+        let generation = self.generation;
+        let id = self.id.clone();
+        let instance = self.instance.clone();
         commit(&mut self.client, generation, id, instance, offset, metadata).await
     }
 }
@@ -230,7 +233,8 @@ async fn a_static_member_that_restarts_disturbs_nobody() {
     let mut one = Member::connect(&mut bootstrap, None).await;
     let mut named = Member::connect(&mut bootstrap, Some("worker")).await;
     form(&mut one, &mut named).await;
-    let (before, generation) = (named.id.clone(), named.generation);
+    let before = named.id.clone();
+    let generation = named.generation;
     let mut back = Member::connect(&mut bootstrap, Some("worker")).await;
     assert_eq!(back.join().await, ErrorCode::NONE);
     assert_eq!(back.generation, generation);
@@ -246,7 +250,8 @@ async fn both_kinds_of_clients_share_committed_offsets_but_no_group_at_the_same_
     let server = Server::start().await;
     let mut bootstrap = server.with_topic("orders", 1).await;
     let sdk = server.sdk().await;
-    let (name, topic) = (Name::parse(GROUP).unwrap(), TopicName::parse("orders").unwrap());
+    let name = Name::parse(GROUP).unwrap();
+    let topic = TopicName::parse("orders").unwrap();
     let mut member = Member::connect(&mut bootstrap, None).await;
     assert_eq!(committed(&mut member.client).await, (-1, -1, String::new()));
     assert_eq!(member.join().await, ErrorCode::NONE);

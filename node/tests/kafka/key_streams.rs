@@ -22,7 +22,8 @@ async fn kafka_records_are_indexed_and_cannot_be_deleted_from_a_protected_topic(
     );
     let mut batch = BatchBuilder::new(Compression::Zstd);
     batch.push(&Record::new("placed", 0).with_key("a"));
-    let (batch, home) = (batch.build(ProducerStamp::NONE).unwrap(), partition_of_key(b"a", 2).cast_signed());
+    let batch = batch.build(ProducerStamp::NONE).unwrap();
+    let home = partition_of_key(b"a", 2).cast_signed();
     let misplaced = client.produce("orders", 1 - home, batch.clone()).await;
     assert_eq!(misplaced.error_code, ErrorCode::INVALID_RECORD);
     assert!(misplaced.error_message.unwrap().contains("partitioner=murmur2_random"));

@@ -81,7 +81,8 @@ async fn a_node_that_is_cut_off_from_the_others_still_names_them() {
     // The node considers the others dead, but still advertises them to clients.
     until(&|partition| partition.offline_replicas.len() == all.len() - 1).await;
     until(&|partition| partition.leader_id != own && partition.error_code == ErrorCode::NONE).await;
-    let (began, mut leaders) = (Instant::now(), Vec::new());
+    let began = Instant::now();
+    let mut leaders = Vec::new();
     for _ in 0..50 {
         leaders.push(client.call(12, &MetadataRequest::default()).await.topics[0].partitions[0].leader_id);
     }
@@ -131,14 +132,16 @@ async fn a_node_without_the_listener_is_left_out_and_may_run_an_older_build() {
         _ => add_listener(config),
     })
     .await;
-    let (listener, older) = (nodes.config(0).listeners[0].listen.clone(), nodes.config(OLDER).listen.clone());
+    let listener = nodes.config(0).listeners[0].listen.clone();
+    let older = nodes.config(OLDER).listen.clone();
     let sdk = nodes.sdk(&listener).await;
     let config = TopicConfig { partitions: 12, replication_factor: 1, ..TopicConfig::default() };
     sdk.create_topic(&TopicName::parse("spread").unwrap(), config).await.unwrap();
     let told = sdk.cluster_info().await.unwrap().nodes;
     assert!(told.iter().any(|node| node.client_address == older), "the SDK takes the first address: {told:?}");
 
-    let (mut inside, mut outside) = (Client::connect(&older).await, Client::connect(&listener).await);
+    let mut inside = Client::connect(&older).await;
+    let mut outside = Client::connect(&listener).await;
     inside.wait_for_leaders("spread").await;
     let began = Instant::now();
     let is_unled = |partition: &MetadataResponsePartition| partition.error_code == ErrorCode::LEADER_NOT_AVAILABLE;

@@ -29,7 +29,8 @@ pub(crate) const SHA_512: &str = "SCRAM-SHA-512";
 pub(crate) async fn closed() -> (Server, String) {
     let server = Server::start().await;
     let owner = server.owner().await;
-    let (anna, admin) = (Name::parse("anna").unwrap(), [Grant::parse("admin").unwrap()]);
+    let anna = Name::parse("anna").unwrap();
+    let admin = [Grant::parse("admin").unwrap()];
     let created = async {
         // Users can be created shortly after the cluster forms.
         loop {
@@ -165,7 +166,8 @@ async fn a_token_that_expires_is_renewed_on_the_same_connection_and_by_nobody_el
 #[tokio::test(flavor = "multi_thread")]
 async fn the_session_lifetime_is_at_most_a_year() {
     let (server, _) = closed().await;
-    let (token, year) = (LoginName::parse("anna/ci").unwrap(), Duration::from_secs(365 * 24 * 3_600));
+    let token = LoginName::parse("anna/ci").unwrap();
+    let year = Duration::from_secs(365 * 24 * 3_600);
     let secret = server.owner().await.create_token(&token, Some(400 * year), None).await.unwrap();
     let mut client = Client::connect(&server.address).await;
     let done = log_in(&mut client, SHA_256, "anna/ci", secret.expose()).await;

@@ -54,7 +54,8 @@ async fn records_are_found_by_their_own_timestamps() {
     assert_eq!(ask(&mut client, "times", -3).await, (ErrorCode::NONE, 3, YEAR_2001 + 90));
     assert_eq!(ask(&mut client, "times", -6).await.0, ErrorCode::UNSUPPORTED_VERSION);
     // Native clients look up the time at which the leader received a record.
-    let (sdk, topic) = (server.sdk().await, TopicName::parse("times").unwrap());
+    let sdk = server.sdk().await;
+    let topic = TopicName::parse("times").unwrap();
     assert_eq!(sdk.offset_at_time(&topic, 0, YEAR_2001 + 91).await, Ok(0));
     // Deleted records are no longer found, even in the middle of a batch.
     sdk.trim(&topic, 0, 4).await.unwrap();

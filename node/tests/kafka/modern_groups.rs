@@ -66,7 +66,8 @@ impl Member {
         let response = self.client.call(1, request).await;
         if response.error_code == ErrorCode::NONE {
             assert_eq!(response.member_id.as_ref(), Some(&self.id));
-            (self.epoch, self.reported) = (response.member_epoch, Some(self.owned.clone()));
+            self.epoch = response.member_epoch;
+            self.reported = Some(self.owned.clone());
             if let Some(assignment) = &response.assignment {
                 self.owned.clone_from(&assignment.topic_partitions);
             }
@@ -84,7 +85,9 @@ impl Member {
     async fn leave(&mut self, epoch: i32) {
         let leaving = ConsumerGroupHeartbeatRequest { member_epoch: epoch, ..self.heartbeat() };
         assert_eq!(self.say(&leaving).await.error_code, ErrorCode::NONE);
-        (self.epoch, self.owned, self.reported) = (0, Vec::new(), None);
+        self.epoch = 0;
+        self.owned = Vec::new();
+        self.reported = None;
     }
 }
 
@@ -242,7 +245,8 @@ async fn clients_of_all_kinds_share_committed_offsets_but_no_group_at_the_same_t
     let server = Server::start().await;
     let mut bootstrap = server.with_topic("orders", 1).await;
     let sdk = server.sdk().await;
-    let (name, topic) = (Name::parse(GROUP).unwrap(), TopicName::parse("orders").unwrap());
+    let name = Name::parse(GROUP).unwrap();
+    let topic = TopicName::parse("orders").unwrap();
     let mut one = Member::connect(&mut bootstrap, "one").await;
     share([&mut one], [1]).await;
     assert_eq!(commit(&mut one.client, one.epoch, "one".to_owned(), None, 7, "").await, ErrorCode::NONE);
@@ -302,7 +306,8 @@ async fn members_go_on_when_their_coordinator_is_killed() {
     let mut one = Member::connect(&mut bootstrap, "one").await;
     let mut other = Member::connect(&mut bootstrap, "other").await;
     go_on(&mut bootstrap, None, [&mut one, &mut other]).await;
-    let (before, epochs) = ([one.owned.clone(), other.owned.clone()], [one.epoch, other.epoch]);
+    let before = [one.owned.clone(), other.owned.clone()];
+    let epochs = [one.epoch, other.epoch];
     let port = one.client.stream.peer_addr().unwrap().port();
     let coordinator = servers.iter().position(|server| server.port() == port).unwrap();
     cluster.kill(coordinator as u16 + 1).unwrap();

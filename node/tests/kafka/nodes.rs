@@ -99,9 +99,12 @@ impl Nodes {
         let (clients, peers) = ports.split_at(usize::from(count));
         let one = |number: usize| {
             let directory = tempfile::tempdir().unwrap();
-            let (mut config, mut build) = (NodeConfig::new(directory.path()), Build::default());
-            (config.listen, config.peer_listen) = (address(&clients[number]), address(&peers[number]));
-            (config.http_listen, config.seeds) = (None, peers.iter().map(address).collect());
+            let mut config = NodeConfig::new(directory.path());
+            let mut build = Build::default();
+            config.listen = address(&clients[number]);
+            config.peer_listen = address(&peers[number]);
+            config.http_listen = None;
+            config.seeds = peers.iter().map(address).collect();
             configure(number, &mut config, &mut build);
             One { config, build, disk: Disk::default(), store: Arc::default(), running: None, _directory: directory }
         };

@@ -191,7 +191,8 @@ async fn a_reassignment_to_a_stopped_node_is_listed_survives_a_restart_and_is_ca
         let port = brokers.iter().find(|broker| broker.node_id == id).unwrap().port;
         (0..3).find(|number| i32::from(nodes.config(*number).listen.port()) == port).unwrap()
     };
-    let (source, target) = (number(from), number(to));
+    let source = number(from);
+    let target = number(to);
     nodes.stop_one(target).await;
     let client = &mut clients[from as usize - 1];
     until("it starts", async || codes(client, &reassignment(&[&[from, to]])).await == [ErrorCode::NONE]).await;
@@ -236,7 +237,8 @@ async fn new_partitions_are_on_the_nodes_that_their_request_names() {
         sdk.cluster_info().await.is_ok_and(|info| info.metadata_level >= 7 && info.nodes.len() == 3)
     })
     .await;
-    let (mut client, invalid) = (Client::connect(&nodes.config(0).listen).await, ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+    let mut client = Client::connect(&nodes.config(0).listen).await;
+    let invalid = ErrorCode::INVALID_REPLICA_ASSIGNMENT;
     for (second, code) in [
         ((2, vec![3, 2]), invalid),
         ((1, vec![3]), invalid),
@@ -244,7 +246,8 @@ async fn new_partitions_are_on_the_nodes_that_their_request_names() {
         ((1, vec![3, 2]), ErrorCode::NONE),
     ] {
         let assigned = |(partition_index, broker_ids)| CreateTopicsRequestAssignment { partition_index, broker_ids };
-        let (name, assignments) = (TOPIC.to_owned(), [second, (0, vec![3, 1])].map(assigned).into());
+        let name = TOPIC.to_owned();
+        let assignments = [second, (0, vec![3, 1])].map(assigned).into();
         let topics = vec![CreateTopicsRequestTopic {
             name,
             num_partitions: -1,

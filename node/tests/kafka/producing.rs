@@ -43,7 +43,8 @@ async fn what_is_wrong_with_one_partition_does_not_concern_the_others() {
     let mut client = server.with_topic("many", 5).await;
     let mut damaged = one().to_vec();
     *damaged.last_mut().unwrap() ^= 1;
-    let (twice, cut) = ([one(), one()].concat(), one().slice(..40));
+    let twice = [one(), one()].concat();
+    let cut = one().slice(..40);
     let batches =
         [(0, one()), (1, damaged.into()), (2, twice.into()), (7, one()), (-1, one()), (3, cut), (4, one()), (0, one())];
     let mut request = produce("many", batches, -1);
@@ -125,7 +126,8 @@ async fn a_batch_that_is_sent_again_is_there_once() {
     let given = client.call(4, &InitProducerIdRequest::default()).await;
     assert_eq!((given.error_code, given.producer_epoch), (ErrorCode::NONE, 0));
     let stamp = |base_sequence| ProducerStamp { producer_id: given.producer_id, producer_epoch: 0, base_sequence };
-    let (first, second) = (batch(["a", "b"], stamp(0)), batch(["c"], stamp(2)));
+    let first = batch(["a", "b"], stamp(0));
+    let second = batch(["c"], stamp(2));
     for (batch, offset) in [(&first, 0), (&second, 2), (&first, 0), (&second, 2)] {
         let appended = client.produce("once", 0, batch.clone()).await;
         assert_eq!((appended.error_code, appended.base_offset), (ErrorCode::NONE, offset));
@@ -188,7 +190,8 @@ async fn a_producer_that_is_not_known_any_more_goes_on_and_in_order() {
         let partition = &answer.responses[0].partition_responses[0];
         found.push((partition.error_code, partition.base_offset));
     }
-    let (taken, again) = (ErrorCode::NONE, (ErrorCode::NOT_ENOUGH_REPLICAS, -1));
+    let taken = ErrorCode::NONE;
+    let again = (ErrorCode::NOT_ENOUGH_REPLICAS, -1);
     let damaged = (ErrorCode::CORRUPT_MESSAGE, -1);
     assert_eq!(found, [damaged, again, (taken, 0), again, (taken, 0), (taken, 1), (taken, 2)]);
     server.stop().await;
@@ -204,11 +207,14 @@ async fn no_batch_overtakes_the_first_one_that_went_to_the_previous_leader() {
     let send = async |stamp| Client::connect(&address).await.produce("orders", 0, batch(["a"], stamp)).await.error_code;
     let is_led = async || (send(ProducerStamp::NONE).await == ErrorCode::NONE).then_some(());
     eventually(&is_led).await;
-    let (mut client, init) = (Client::connect(&address).await, InitProducerIdRequest::default());
-    let (new, evicted) = (client.call(4, &init).await.producer_id, client.call(4, &init).await.producer_id);
+    let mut client = Client::connect(&address).await;
+    let init = InitProducerIdRequest::default();
+    let new = client.call(4, &init).await.producer_id;
+    let evicted = client.call(4, &init).await.producer_id;
     nodes.restart(0).await;
     eventually(&is_led).await;
-    let (appended, retry) = (ErrorCode::NONE, ErrorCode::NOT_ENOUGH_REPLICAS);
+    let appended = ErrorCode::NONE;
+    let retry = ErrorCode::NOT_ENOUGH_REPLICAS;
     let steps = [(new, 1, retry), (evicted, 7, retry), (new, 0, appended), (new, 1, appended), (evicted, 7, appended)];
     for (producer_id, base_sequence, expected) in steps {
         assert_eq!(
@@ -230,7 +236,8 @@ async fn a_gap_behind_a_batch_without_an_outcome_is_retriable() {
     };
     assert_eq!(codes(&client.call(PRODUCE, &of(0)).await), [ErrorCode::NONE]);
     server.disk.close_syncs();
-    let (first, second) = (client.send(PRODUCE, &of(1)).await, client.send(PRODUCE, &of(3)).await);
+    let first = client.send(PRODUCE, &of(1)).await;
+    let second = client.send(PRODUCE, &of(3)).await;
     let answered = tokio::time::timeout(Duration::from_secs(2), client.stream.peek(&mut [0])).await;
     assert!(answered.is_err(), "the first batch waits for the disk");
     server.disk.open_gates();
@@ -311,7 +318,8 @@ async fn a_partition_that_takes_nothing_holds_up_no_other_one_of_its_connection(
     let here = alone.partitions.iter().find(|partition| partition.leader == Some(leader)).unwrap().index as i32;
     let nodes = sdk.cluster_info().await.unwrap().nodes;
     let address = nodes.into_iter().find(|node| node.id == leader).unwrap().client_address;
-    let (mut client, mut other) = (Client::connect(&address).await, Client::connect(&address).await);
+    let mut client = Client::connect(&address).await;
+    let mut other = Client::connect(&address).await;
 
     client.wait_for_level("stuck").await;
     let producer_id = client.call(4, &InitProducerIdRequest::default()).await.producer_id;
@@ -327,7 +335,8 @@ async fn a_partition_that_takes_nothing_holds_up_no_other_one_of_its_connection(
         end.await;
         Instant::now()
     };
-    let (mut found, mut waited) = (Vec::new(), ProduceResponse::default());
+    let mut found = Vec::new();
+    let mut waited = ProduceResponse::default();
     let (appended, refused) = tokio::join!(
         timed(async { found = other.fetch(&fetch("alone", [(here, 0)], PATIENCE)).await }.boxed()),
         timed(async { waited = client.receive(&waiting).await }.boxed()),

@@ -94,7 +94,8 @@ async fn sixteen_administrators_get_in_when_all_places_are_taken() {
         };
         timeout(PATIENCE, created).await.unwrap()
     };
-    let (anna, bob) = (create("anna", &[Grant::parse("admin").unwrap()]).await, create("bob", &[]).await);
+    let anna = create("anna", &[Grant::parse("admin").unwrap()]).await;
+    let bob = create("bob", &[]).await;
     drop(server.with_topic("busy", 1).await);
     let mut clients = Vec::new();
     let filled = async {

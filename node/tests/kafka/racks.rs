@@ -75,7 +75,8 @@ async fn leader_and_follower() -> (Nodes, Broker, Broker) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_serves_the_clients_in_its_rack() {
     let (nodes, mut leader, mut follower) = leader_and_follower().await;
-    let (near, far) = (follower.rack.clone(), leader.rack.clone());
+    let near = follower.rack.clone();
+    let far = leader.rack.clone();
     let redirected = leader.client.fetch(&from_rack(&near, 0, 2 * PATIENCE)).await.remove(0);
     assert_eq!((redirected.preferred_read_replica, records(&redirected)), (follower.id, Vec::new()));
     for rack in ["", "elsewhere", &far] {

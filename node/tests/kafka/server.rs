@@ -35,9 +35,13 @@ impl Server {
         let ports = quorate_testing::free_ports(2).unwrap();
         let address = |port: u16| Address::parse(&format!("127.0.0.1:{port}")).unwrap();
         let mut config = NodeConfig::new(directory.path());
-        (config.listen, config.peer_listen, config.http_listen) = (address(ports[0]), address(ports[1]), None);
+        config.listen = address(ports[0]);
+        config.peer_listen = address(ports[1]);
+        config.http_listen = None;
         configure(&mut config);
-        let (disk, store, address) = (Disk::default(), Arc::new(MemoryStore::default()), config.listen.clone());
+        let disk = Disk::default();
+        let store = Arc::new(MemoryStore::default());
+        let address = config.listen.clone();
         let store = OpenStore::new(move |_: &Path| Ok(store.mount()));
         let node = Node::start(config, Seams { vfs: disk.vfs(), store, build, ..Seams::default() }).await.unwrap();
         let server = Self { address, disk, node, directory };

@@ -12,10 +12,12 @@ use crate::{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_partition_that_cannot_be_downloaded_does_not_hold_back_the_others() {
-    let (archive, name) = (tempfile::tempdir().unwrap(), TopicName::parse("events").unwrap());
+    let archive = tempfile::tempdir().unwrap();
+    let name = TopicName::parse("events").unwrap();
     let server = Server::configured(|config| config.archive.url = Some(archive.path().display().to_string())).await;
     server.with_topic("other", 1).await;
-    let (sdk, second) = (server.sdk().await, Duration::from_secs(1));
+    let sdk = server.sdk().await;
+    let second = Duration::from_secs(1);
     let location =
         sdk.archive(ArchiveRequest::Enable { interval: second, keep: 600 * second }).await.unwrap().location.unwrap();
     let config = TopicConfig { partitions: 2, replication_factor: 1, segment_bytes: 1 << 20, ..TopicConfig::default() };
@@ -30,7 +32,8 @@ async fn a_partition_that_cannot_be_downloaded_does_not_hold_back_the_others() {
     eventually(async || (sdk.topic(&name).await.unwrap().partitions[0].replicas[0].log_bytes < 2 << 20).then_some(()))
         .await;
 
-    let (mut client, away) = (Client::connect(&server.address).await, archive.path().join("away"));
+    let mut client = Client::connect(&server.address).await;
+    let away = archive.path().join("away");
     std::fs::rename(&location, &away).unwrap();
     let failed = eventually(async || {
         let partitions = client.fetch(&fetch("events", [(0, 0), (1, 0)], PATIENCE)).await;

@@ -86,7 +86,8 @@ async fn features_and_the_configurations_of_brokers_and_groups_are_described() {
     }
     // The reassignment tool deletes throttles whether or not it has set them.
     for (config_operation, code) in [(1, ErrorCode::NONE), (0, ErrorCode::INVALID_REQUEST)] {
-        let (name, value) = ("leader.replication.throttled.rate".to_owned(), Some("1".to_owned()));
+        let name = "leader.replication.throttled.rate".to_owned();
+        let value = Some("1".to_owned());
         let configs = vec![IncrementalAlterConfigsRequestConfig { name, config_operation, value }];
         let resource =
             IncrementalAlterConfigsRequestResource { resource_type: 4, resource_name: "1".to_owned(), configs };
@@ -113,7 +114,8 @@ async fn administration_needs_cluster_permissions_and_is_audited() {
     };
     let commit = OffsetCommitRequest { group_id: "billing".to_owned(), topics: vec![topic], ..Default::default() };
     assert_eq!(anonymous.call(8, &commit).await.topics[0].partitions[0].error_code, ErrorCode::NONE);
-    let (ok, denied) = (ErrorCode::NONE, ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
+    let ok = ErrorCode::NONE;
+    let denied = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
     let mut admin = anonymous;
     for (user, grants, looks, changes, allowed) in [
         (

@@ -37,7 +37,8 @@ pub(crate) async fn change(client: &mut Client, changes: &[(&str, i8, &str)], va
         config_operation,
         value: Some(value.to_owned()),
     });
-    let (resource_name, configs) = ("orders".to_owned(), configs.collect());
+    let resource_name = "orders".to_owned();
+    let configs = configs.collect();
     let resources = vec![IncrementalAlterConfigsRequestResource { resource_type: 2, resource_name, configs }];
     client.call(1, &IncrementalAlterConfigsRequest { resources, validate_only }).await.responses[0].error_code
 }
@@ -68,7 +69,8 @@ async fn everyday_topic_configs_are_read_back_as_set_even_if_they_equal_the_defa
     }
     assert_eq!(describe(&mut client, "flush.ms").await.config_source, 5);
 
-    let (sdk, orders) = (server.sdk().await, TopicName::parse("orders").unwrap());
+    let sdk = server.sdk().await;
+    let orders = TopicName::parse("orders").unwrap();
     assert_eq!(sdk.topic(&orders).await.unwrap().config.retention_time, None);
     sdk.alter_topic(&orders, &TopicAlteration::default().retention_time(Some(Duration::from_secs(60)))).await.unwrap();
     let retention = describe(&mut client, "retention.ms").await;

@@ -49,7 +49,8 @@ async fn batches_that_readers_could_not_decode_are_rejected() {
     let build = |records: &[Record], codec| batch_of(records, codec, ProducerStamp::NONE);
     let headers = |count| [(0..count).fold(Record::new("x", 0), |record, _| record.with_header("h", ""))];
     let zeros = |size: usize, count| vec![Record::new(vec![0; size], 0); count];
-    let (invalid, too_large) = (ErrorCode::INVALID_RECORD, ErrorCode::MESSAGE_TOO_LARGE);
+    let invalid = ErrorCode::INVALID_RECORD;
+    let too_large = ErrorCode::MESSAGE_TOO_LARGE;
     let compressed = build(&zeros(1_000, 2), Compression::Zstd);
     let one_more = |batch: &mut [u8]| {
         batch[layout::BASE_TIMESTAMP - 1] += 1;
@@ -152,7 +153,8 @@ pub(crate) async fn fetch_as_older_client(server: &Server, topic: &str, offset: 
     let transport = MessageTransport::new(stream, CLIENT_FRAME_BYTES_MAX);
     let api = QuorateApiClient::new(tarpc::client::Config::default(), transport).spawn();
     let topic = server.sdk().await.topic(&TopicName::parse(topic).unwrap()).await.unwrap().id;
-    let (max_wait, serve_from) = (PATIENCE, ServeFrom::Leader);
+    let max_wait = PATIENCE;
+    let serve_from = ServeFrom::Leader;
     let request = FetchRequest { topic, partition: 0, offset, max_bytes: 1, min_bytes: 1, max_wait, serve_from };
     api.fetch(tarpc::context::current(), request).await.unwrap().map(|response| response.batches.into_bytes())
 }

@@ -75,7 +75,8 @@ async fn offsets_that_are_committed_in_any_version_are_found_in_any_other() {
     let mut client = server.with_topic(TOPIC, 1).await;
     server.coordinates(GROUP).await;
     let (_, topic_id, _) = metadata(&mut client, 13, TOPIC).await;
-    let (name, group_id) = (TOPIC.to_owned(), GROUP.to_owned());
+    let name = TOPIC.to_owned();
+    let group_id = GROUP.to_owned();
     for version in ApiKey::FindCoordinator.versions() {
         let coordinator_keys = vec![group_id.clone()];
         let request = FindCoordinatorRequest { key: group_id.clone(), coordinator_keys, ..Default::default() };

@@ -37,7 +37,8 @@ async fn a_copy_is_rejected_however_it_is_configured() {
         }
         let leader = metadata_leader(&nodes.client(1).await).await;
         let follower = leader % 3 + 1;
-        let (address, other) = (nodes.peer_address(follower), nodes.peer_address(leader));
+        let address = nodes.peer_address(follower);
+        let other = nodes.peer_address(leader);
         assert_rejected(&mut nodes, leader, |_| {}).await;
         assert_rejected(&mut nodes, follower, |config| config.peer_advertise = Some(address)).await;
         assert_rejected(&mut nodes, follower, |config| (config.seeds, config.join) = (Vec::new(), vec![other])).await;

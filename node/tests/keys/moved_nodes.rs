@@ -55,7 +55,8 @@ async fn nodes_may_swap_addresses() {
         let before = [2, 3, 1].map(|node| nodes.config(node).clone());
         for (node, other) in (1..).zip(before) {
             let config = nodes.config(node);
-            (config.listen, config.peer_listen) = (other.listen, other.peer_listen);
+            config.listen = other.listen;
+            config.peer_listen = other.peer_listen;
         }
         start(&mut nodes, &[1, 2, 3], |config| config.seeds.clear()).await;
         nodes.stop_all().await;
@@ -77,7 +78,8 @@ async fn five_nodes_need_only_one_address_in_common() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_majority_moves_while_one_node_stays_down_and_another_cluster_takes_an_old_address() {
-    let (mut nodes, mut other) = (stopped(3, false).await, stopped(1, false).await);
+    let mut nodes = stopped(3, false).await;
+    let mut other = stopped(1, false).await;
     let taken = nodes.peer_address(1);
     start(&mut other, &[1], |config| (config.peer_listen, config.seeds) = (taken.clone(), Vec::new())).await;
     let seeds = relocate(&mut nodes, &[1, 2, 3]);

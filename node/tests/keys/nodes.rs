@@ -90,8 +90,10 @@ impl Nodes {
         let one = |at: usize| {
             let directory = tempfile::tempdir().unwrap();
             let mut config = NodeConfig::new(directory.path());
-            (config.listen, config.peer_listen) = (address(&clients[at]), address(&peers[at]));
-            (config.http_listen, config.seeds) = (None, peers.iter().map(address).collect());
+            config.listen = address(&clients[at]);
+            config.peer_listen = address(&peers[at]);
+            config.http_listen = None;
+            config.seeds = peers.iter().map(address).collect();
             // The seeds get their ids in the order of their addresses, which is that of their ports.
             let build = build(at as u64 + 1);
             One { config, build, disk: Disk::default(), store: Arc::default(), running: None, directory }
@@ -134,16 +136,20 @@ impl Nodes {
 
     /// Copies the data of a node. The copy has the same settings, but its own addresses.
     pub(crate) fn copy(&mut self, node: u64) -> One {
-        let (original, directory) = (self.one(node), tempfile::tempdir().unwrap());
+        let original = self.one(node);
+        let directory = tempfile::tempdir().unwrap();
         std::fs::copy(original.directory.path().join("node.key"), directory.path().join("node.key")).unwrap();
-        let (rows, store) = (original.store.mount().scan(&[]).unwrap(), Arc::<MemoryStore>::default());
+        let rows = original.store.mount().scan(&[]).unwrap();
+        let store = Arc::<MemoryStore>::default();
         store
             .mount()
             .write(rows.into_iter().fold(KvBatch::default(), |all, (key, value)| all.put(key, value)))
             .unwrap();
         let [listen, peer_listen] = new_addresses();
         let mut config = original.config.clone();
-        (config.data_dir, config.listen, config.peer_listen) = (directory.path().to_owned(), listen, peer_listen);
+        config.data_dir = directory.path().to_owned();
+        config.listen = listen;
+        config.peer_listen = peer_listen;
         One { config, build: original.build, disk: original.disk.fork(), store, running: None, directory }
     }
 
@@ -240,7 +246,8 @@ impl Nodes {
 
     /// Creates a topic with a replica on each node, and appends the marker, which the leader replicates to the others.
     pub(crate) async fn append_marker(&self, topic: &str) {
-        let (client, topic) = (self.client(1).await, TopicName::parse(topic).unwrap());
+        let client = self.client(1).await;
+        let topic = TopicName::parse(topic).unwrap();
         let config = TopicConfig { partitions: 1, replication_factor: NODES as u32, ..TopicConfig::default() };
         let created = client.create_topic(&topic, config).await.unwrap();
         assert_eq!(created.partitions[0].replicas.len(), NODES);

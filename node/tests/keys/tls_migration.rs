@@ -29,16 +29,20 @@ async fn a_cluster_under_load_is_sealed_without_a_lost_or_failed_append_and_open
         sleep(Duration::from_millis(20)).await;
     }
 
-    let (client, topic) = (nodes.client(2).await, TopicName::parse("load").unwrap());
+    let client = nodes.client(2).await;
+    let topic = TopicName::parse("load").unwrap();
     let config = TopicConfig { partitions: 6, replication_factor: 3, ..TopicConfig::default() };
     client.create_topic(&topic, config).await.unwrap();
     let producer = client.producer(&topic).build().await.unwrap();
-    let (ends, appended) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-    let (until, count) = (ends.clone(), appended.clone());
+    let ends = Arc::new(AtomicBool::new(false));
+    let appended = Arc::new(AtomicU64::new(0));
+    let until = ends.clone();
+    let count = appended.clone();
     let load = tokio::spawn(async move {
         let mut slowest = Duration::ZERO;
         while !until.load(SeqCst) {
-            let (began, number) = (Instant::now(), count.load(SeqCst));
+            let began = Instant::now();
+            let number = count.load(SeqCst);
             let record = Record::new(number.to_string(), 0).with_key(number.to_string());
             producer.send(record.into()).await.unwrap().await.unwrap();
             slowest = slowest.max(began.elapsed());
@@ -47,7 +51,8 @@ async fn a_cluster_under_load_is_sealed_without_a_lost_or_failed_append_and_open
         slowest
     });
     let more = async || {
-        let (began, wanted) = (Instant::now(), appended.load(SeqCst) + RECORDS);
+        let began = Instant::now();
+        let wanted = appended.load(SeqCst) + RECORDS;
         while appended.load(SeqCst) < wanted {
             assert!(began.elapsed() < PATIENCE && !load.is_finished());
             sleep(Duration::from_millis(5)).await;

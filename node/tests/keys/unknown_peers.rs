@@ -67,7 +67,8 @@ fn saved_key(directory: &Path) -> KeyPair {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stranger_gets_no_byte_and_a_removed_node_is_refused_under_every_id() {
     let nodes = Nodes::start(|_| Build::default()).await;
-    let (client, address) = (nodes.client(1).await, nodes.peer_address(1));
+    let client = nodes.client(1).await;
+    let address = nodes.peer_address(1);
     let cluster = nodes.running(1).identity().unwrap().cluster;
     let stranger = tls(&KeyPair::generate().unwrap());
 

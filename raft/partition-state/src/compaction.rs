@@ -311,7 +311,8 @@ impl Compaction {
         let mut runs: Vec<Run> = before.chain([&run]).chain(self.runs_from(offsets.end)).cloned().collect();
         runs.retain(|run| run.offsets.end > at.log_start_offset);
         (is_valid && runs.len() <= RUNS_MAX).then(|| {
-            (self.generation, self.runs) = (generation + 1, Arc::new(runs));
+            self.generation = generation + 1;
+            self.runs = Arc::new(runs);
             self.dropped_to = self.dropped_to.max(dropped_to);
         })
     }
@@ -334,7 +335,8 @@ impl Compaction {
         }
         self.served = served.unwrap_or(self.served);
         self.pending = self.pending.filter(|request| request.index > self.served.index);
-        (self.generation, self.last_pass) = (generation + 1, Some(complete));
+        self.generation = generation + 1;
+        self.last_pass = Some(complete);
         Some(())
     }
 }

@@ -29,14 +29,16 @@ fn trims_and_expiries_have_their_layout() {
 
 #[test]
 fn a_state_with_all_parts_has_its_layout() {
-    let (mut producers, mut keys) = (ProducerTable::default(), KeyTable::default());
+    let mut producers = ProducerTable::default();
+    let mut keys = KeyTable::default();
     let written = Written { first_sequence: 7, last_sequence: 8, base_offset: 9, index: 10 };
     let mut producer = ProducerEntry::new(4, true).with(written, 5);
     producer.closed = 6;
     producers.set(3, Some(producer));
     keys.remember(KeyedBatch { key: 11, records: (12, 13), base_offset: 14 });
     let compaction = Compaction::default().with_survivors(15);
-    let (transactions, chain) = (samples::<Transactions>().remove(0), samples::<Chain>().remove(0));
+    let transactions = samples::<Transactions>().remove(0);
+    let chain = samples::<Chain>().remove(0);
     let head = [
         "ff000000000000000200000000000000", // end offset, log start offset
         "01000000030000000000000004000500000000000000c10600000000000000", // one producer

@@ -264,9 +264,11 @@ impl PartitionState {
 
     /// Decides a marker. It takes an offset only if it closes a transaction, and is never rejected.
     fn mark(&mut self, marker: &Append<'_>) -> (Outcome, Undo) {
-        let (id, number, mut undo) =
-            (marker.batch.producer_id, marker.expected_end_offset.unwrap_or(0), self.undo_nothing());
-        let (known, open) = (self.producers.get(id), self.transactions.open_of(id).copied());
+        let id = marker.batch.producer_id;
+        let number = marker.expected_end_offset.unwrap_or(0);
+        let mut undo = self.undo_nothing();
+        let known = self.producers.get(id);
+        let open = self.transactions.open_of(id).copied();
         let closed = open.filter(|open| open.number == number);
         #[cfg(feature = "planted-bugs")]
         let closed = if PlantedBug::MarkerIgnoresNumber.is_planted() { open } else { closed };
@@ -366,7 +368,8 @@ impl PartitionState {
 
     /// Undoes the last entry.
     pub fn undo(&mut self, undo: Undo) {
-        (self.end_offset, self.log_start_offset) = (undo.end_offset, undo.log_start_offset);
+        self.end_offset = undo.end_offset;
+        self.log_start_offset = undo.log_start_offset;
         if let Some(before) = undo.transactions {
             self.transactions = before;
         }
@@ -409,7 +412,8 @@ impl PartitionState {
 
     /// Checks that the batch belongs to its producer's open transaction, or may begin one.
     fn check_transaction(&self, append: &Append<'_>) -> Result<(), Outcome> {
-        let (id, open) = (append.batch.producer_id, self.transactions.open_of(append.batch.producer_id));
+        let id = append.batch.producer_id;
+        let open = self.transactions.open_of(append.batch.producer_id);
         if !append.kind.is_transactional() {
             return if open.is_some() { Err(Outcome::OtherTransaction) } else { Ok(()) };
         }
@@ -435,8 +439,9 @@ impl PartitionState {
 
     /// The entry of the table that the batch continues (`None` for a batch without a producer), or why it may not.
     fn check_producer(&self, append: &Append<'_>) -> Result<Option<ProducerEntry>, Outcome> {
-        let (batch, is_of_kafka, is_transactional) =
-            (append.batch, append.is_of_kafka(), append.kind.is_transactional());
+        let batch = append.batch;
+        let is_of_kafka = append.is_of_kafka();
+        let is_transactional = append.kind.is_transactional();
         if batch.producer_id < 0 {
             return Ok(None);
         }

@@ -67,8 +67,8 @@ impl PartitionState {
                 buffer.put_u64_le(written.index);
             }
         }
-        let (is_compacted, has_transactions) =
-            (self.compaction().is_used(), self.has_transactions() || self.has_chain());
+        let is_compacted = self.compaction().is_used();
+        let has_transactions = self.has_transactions() || self.has_chain();
         if !self.keys().is_empty() || is_compacted || has_transactions {
             encode_keys(self.keys(), buffer);
         }
@@ -88,9 +88,12 @@ impl PartitionState {
 
     /// Decodes a state from the front of `bytes`, given the state kind of its checkpoint.
     pub fn decode(bytes: &mut Bytes, kind: u8) -> Result<Self, DecodeError> {
-        let (has_keys, is_compacted, has_transactions) = (kind == 3, kind == 4, kind >= 5);
+        let has_keys = kind == 3;
+        let is_compacted = kind == 4;
+        let has_transactions = kind >= 5;
         need(bytes, 20)?;
-        let (end_offset, log_start_offset) = (bytes.get_u64_le(), bytes.get_u64_le());
+        let end_offset = bytes.get_u64_le();
+        let log_start_offset = bytes.get_u64_le();
         let count = bytes.get_u32_le() as usize;
         if log_start_offset > end_offset {
             return Err(DecodeError::Malformed("log start offset"));
@@ -102,12 +105,15 @@ impl PartitionState {
         let mut last = None;
         for _ in 0..count {
             need(bytes, PRODUCER_SIZE)?;
-            let (id, epoch, time_ms) = (bytes.get_i64_le(), bytes.get_i16_le(), bytes.get_i64_le());
+            let id = bytes.get_i64_le();
+            let epoch = bytes.get_i16_le();
+            let time_ms = bytes.get_i64_le();
             let batches = bytes.get_u8();
             let has_closed = if has_transactions { batches & HAS_CLOSED } else { 0 };
             need(bytes, if has_closed != 0 { 8 } else { 0 })?;
             let closed = if has_closed != 0 { bytes.get_u64_le() } else { 0 };
-            let (is_of_kafka, batches) = (batches & OF_KAFKA != 0, usize::from(batches & !OF_KAFKA & !has_closed));
+            let is_of_kafka = batches & OF_KAFKA != 0;
+            let batches = usize::from(batches & !OF_KAFKA & !has_closed);
             if batches > BATCHES_IN_FLIGHT_MAX || last.replace(id) >= Some(id) {
                 return Err(DecodeError::Malformed("producer"));
             }
@@ -176,9 +182,12 @@ fn decode_keys(bytes: &mut Bytes, end_offset: u64) -> Result<KeyTable, DecodeErr
         return Err(DecodeError::Malformed("number of idempotency keys"));
     }
     need(bytes, count * KEY_SIZE)?;
-    let (mut keys, mut next_offset) = (KeyTable::default(), 0);
+    let mut keys = KeyTable::default();
+    let mut next_offset = 0;
     for _ in 0..count {
-        let (key, epoch, sequence) = (bytes.get_i64_le(), bytes.get_i16_le(), bytes.get_i32_le());
+        let key = bytes.get_i64_le();
+        let epoch = bytes.get_i16_le();
+        let sequence = bytes.get_i32_le();
         let base_offset = bytes.get_u64_le();
         if !(next_offset..end_offset).contains(&base_offset) || keys.get(key).is_some() {
             return Err(DecodeError::Malformed("idempotency key"));

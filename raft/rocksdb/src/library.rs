@@ -44,12 +44,14 @@ pub(crate) fn build(version: &str, is_macos: bool) -> Result<PathBuf, Error> {
     let is_unused = |file: &str| UNUSED.lines().chain(["util/build_version.cc"]).any(|prefix| file.starts_with(prefix));
     let sources: Vec<&str> = listed.split_whitespace().filter(|file| !is_unused(file)).collect();
 
-    let (mut inputs, out) = (DefaultHasher::new(), PathBuf::from(env::var("OUT_DIR")?));
+    let mut inputs = DefaultHasher::new();
+    let out = PathBuf::from(env::var("OUT_DIR")?);
     (compiler.path(), about.stdout, compiler.args(), &sources).hash(&mut inputs);
     // Below TARGET_DIR/PROFILE/build, the path is UNIT/out or PACKAGE/UNIT/out, depending on the version of cargo.
     let shared = out.ancestors().take(4).find(|path| path.ends_with("build")).and_then(|path| path.ancestors().nth(2));
     let directory = shared.unwrap_or(&out).join(format!("rocksdb/{version}-O{level}-{:x}", inputs.finish()));
-    let (library, work) = (directory.join("librocksdb.a"), directory.join("parts"));
+    let library = directory.join("librocksdb.a");
+    let work = directory.join("parts");
     fs::create_dir_all(&directory)?;
     // An editor and make may both start a build.
     let lock = File::create(directory.join("lock"))?;
@@ -61,7 +63,8 @@ pub(crate) fn build(version: &str, is_macos: bool) -> Result<PathBuf, Error> {
     drop(fs::remove_dir_all(&work));
     fs::create_dir(&work)?;
     let (count, jobs) = parts_and_jobs(level);
-    let (parts, root) = (write_parts(&sources, count, &work)?, env::current_dir()?);
+    let parts = write_parts(&sources, count, &work)?;
+    let root = env::current_dir()?;
     let compile = |part: &PathBuf| {
         let mut command = compiler.to_command();
         command.args([&root, &work].map(|path| format!("-ffile-prefix-map={}=/rocksdb", path.display())));
@@ -69,7 +72,8 @@ pub(crate) fn build(version: &str, is_macos: bool) -> Result<PathBuf, Error> {
         run(&mut command)
     };
     thread::scope(|scope| {
-        let (parts, compile) = (&parts, &compile);
+        let parts = &parts;
+        let compile = &compile;
         let spawn = |first| scope.spawn(move || parts.iter().skip(first).step_by(jobs).try_for_each(compile));
         let threads: Vec<_> = (0..jobs).map(spawn).collect();
         threads.into_iter().try_for_each(|thread| thread.join().map_err(|_| "a thread has panicked")?)
@@ -109,7 +113,9 @@ fn parts_and_jobs(level: u32) -> (u64, usize) {
 fn write_parts(sources: &[&str], count: u64, directory: &Path) -> Result<Vec<PathBuf>, Error> {
     let size = |file: &&str| Ok(fs::metadata(Path::new("rocksdb").join(file))?.len());
     let sizes = sources.iter().map(size).collect::<Result<Vec<_>, Error>>()?;
-    let (total, mut end, mut texts) = (sizes.iter().sum::<u64>(), 0, vec![String::new(); count as usize]);
+    let total = sizes.iter().sum::<u64>();
+    let mut end = 0;
+    let mut texts = vec![String::new(); count as usize];
     for (file, size) in sources.iter().zip(sizes) {
         end += size;
         texts[((end - 1) * count / total) as usize] += &format!("#include \"{file}\"\n");

@@ -105,7 +105,9 @@ pub(crate) fn decode_call(mut bytes: Bytes) -> Result<Call, DecodeError> {
         }
         ENTRIES => {
             need(&bytes, 20)?;
-            let (start, end, bytes_max) = (bytes.get_u64_le(), bytes.get_u64_le(), bytes.get_u32_le());
+            let start = bytes.get_u64_le();
+            let end = bytes.get_u64_le();
+            let bytes_max = bytes.get_u32_le();
             if start >= end || end > INDEX_MAX {
                 return Err(DecodeError::Malformed("range of entries"));
             }
@@ -187,7 +189,9 @@ pub(crate) fn decode_transfer_response(mut bytes: Bytes) -> Result<Result<(), St
 /// the same on every replica.
 pub(crate) fn encode_entries(frames: &[Frame]) -> Bytes {
     let size = frames.iter().map(|frame| frame.payload.len() + 128).sum();
-    let (mut buffer, mut parts, mut heads) = (BytesMut::with_capacity(size), Vec::new(), BytesMut::new());
+    let mut buffer = BytesMut::with_capacity(size);
+    let mut parts = Vec::new();
+    let mut heads = BytesMut::new();
     buffer.put_u32_le(frames.len() as u32);
     for frame in frames {
         buffer.put_u64_le(frame.next_offset);
@@ -206,7 +210,9 @@ pub(crate) fn decode_entries(mut bytes: Bytes, payload_bytes_max: u64) -> Result
     let mut frames = Vec::new();
     for _ in 0..count {
         need(&bytes, 17)?;
-        let (next_offset, accepted, base_offset) = (bytes.get_u64_le(), bytes.get_u8() != 0, bytes.get_u64_le());
+        let next_offset = bytes.get_u64_le();
+        let accepted = bytes.get_u8() != 0;
+        let base_offset = bytes.get_u64_le();
         let mut frame = Frame::decode_from_wire(&mut bytes, payload_bytes_max)?;
         // The same stamp as in `Tracker::append`.
         let leader_epoch = i32::try_from(frame.term).unwrap_or(i32::MAX);

@@ -169,7 +169,8 @@ proptest! {
         let mut append = encode_append(&full).0.concat();
         let mut members = encode_membership(&membership()).to_vec();
         for (at, byte) in damage {
-            let (in_append, in_members) = (at.index(append.len()), at.index(members.len()));
+            let in_append = at.index(append.len());
+            let in_members = at.index(members.len());
             append[in_append] = byte;
             members[in_members] = byte;
         }

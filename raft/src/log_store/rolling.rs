@@ -72,7 +72,8 @@ impl LogStore {
         let length_ms = stretch.map(|length| i64::try_from(length.as_millis()).unwrap_or(i64::MAX).max(1));
         let phase_ms = length_ms.map_or(0, |length| (seed % length.unsigned_abs()).cast_signed());
         let mut windows = self.0.windows.lock();
-        (windows.length_ms, windows.phase_ms) = (length_ms, phase_ms);
+        windows.length_ms = length_ms;
+        windows.phase_ms = phase_ms;
     }
 
     /// Begins a new segment, with a checkpoint.

@@ -113,7 +113,9 @@ impl MetadataMachine {
     pub(crate) async fn install(self: &Arc<Self>, meta: &SnapshotMeta, state: &Arc<MetadataState>) -> io::Result<()> {
         let Some(last) = meta.last_log_id else { return Ok(()) };
         self.wait_durable(last.index).await?;
-        let (machine, meta, state) = (self.clone(), meta.clone(), state.clone());
+        let machine = self.clone();
+        let meta = meta.clone();
+        let state = state.clone();
         let install = move || machine.replace_all(last, &meta.last_membership, state.clone());
         retry_on_shortage(install).await.map_err(io::Error::other)
     }
@@ -359,7 +361,8 @@ mod tests {
         let nodes = std::collections::BTreeMap::from([(ReplicaId(6), NodeId(8)), (ReplicaId(7), NodeId(9))]);
         let voters = vec![BTreeSet::from([ReplicaId(6)]), BTreeSet::from([ReplicaId(7)])];
         let membership = StoredMembership::new(Some(log_id(2, 3)), Membership::new(voters, nodes).unwrap());
-        let (applied, id) = ("0104000000000000000500000000000000", "0102000000000000000300000000000000");
+        let applied = "0104000000000000000500000000000000";
+        let id = "0102000000000000000300000000000000";
         let voters = "02000100060000000000000001000700000000000000";
         let nodes = "02000600000000000000080000000000000007000000000000000900000000000000";
         assert_eq!(hex(&encode_position(log_id(4, 5), &membership)), [applied, id, voters, nodes].concat());

@@ -57,7 +57,8 @@ pub(crate) fn catch_up(loaded: &mut Loaded, log: &Log, replica: ReplicaId) -> Re
         return Err(refused());
     };
     loaded.machine.replace_all(last, &checkpoint.membership, state)?;
-    (loaded.applied, loaded.membership) = (Some(last), checkpoint.membership);
+    loaded.applied = Some(last);
+    loaded.membership = checkpoint.membership;
     Ok(())
 }
 
@@ -86,10 +87,13 @@ impl MetadataReplica {
     /// See [`ReplicaOpenError`].
     pub async fn open(environment: &Environment, record: &ReplicaRecord) -> Result<Self, ReplicaOpenError> {
         debug_assert!(matches!(record.group, GroupId::Metadata));
-        let (store, levels) = (environment.store.clone(), environment.levels);
+        let store = environment.store.clone();
+        let levels = environment.levels;
         let (raft, machine) = Self::start(environment, record, move || MetadataMachine::load(store, levels)).await?;
         let life = Life { raft, next: OnceLock::new() };
-        let (clock, environment, record) = (environment.clock.clone(), environment.clone(), record.clone());
+        let clock = environment.clock.clone();
+        let environment = environment.clone();
+        let record = record.clone();
         Ok(Self { life, machine, clock, environment, record })
     }
 
@@ -122,7 +126,8 @@ impl MetadataReplica {
         record: &ReplicaRecord,
         load: impl FnOnce() -> Result<Loaded, KvError> + Send + 'static,
     ) -> Result<(RaftReplica, Arc<MetadataMachine>), ReplicaOpenError> {
-        let (env, rec) = (environment.clone(), record.clone());
+        let env = environment.clone();
+        let rec = record.clone();
         let open = move || {
             let mut loaded = load()?;
             let opened = open_log(&env, &rec, loaded.applied, None)?;
@@ -169,7 +174,8 @@ impl MetadataReplica {
     /// When the store fails.
     pub fn tick(&self) -> Result<bool, KvError> {
         let log = self.raft().store().log();
-        let (start, applied_end) = (log.start().index, *self.machine.applied_end().borrow());
+        let start = log.start().index;
+        let applied_end = *self.machine.applied_end().borrow();
         let can_go = |segment: &SegmentInfo| {
             let begins = segment.checkpointed && segment.durable && segment.base_index > start;
             begins && segment.base_index <= applied_end

@@ -119,7 +119,8 @@ impl PartitionReplica {
     async fn forget(&self, is_expired: impl Fn(&ProducerEntry) -> bool) -> Result<usize, AppendError> {
         let idle_before = self.machine.committed_for(DELIVERY_TIMEOUT_MAX);
         let leaving = {
-            let (through, tracker) = (self.departures.through.lock().clone(), self.machine.tracker());
+            let through = self.departures.through.lock().clone();
+            let tracker = self.machine.tracker();
             let mut leaving = leaving(tracker.state().producers(), &through, idle_before, is_expired);
             leaving.retain(|idle| tracker.state().transactions().open_of(idle.producer_id).is_none());
             leaving

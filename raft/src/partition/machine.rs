@@ -56,16 +56,18 @@ pub(crate) struct Committed {
 impl Committed {
     /// Returns the committed position before the entry at `end_index`, where the partition has this state.
     pub(super) fn before(end_index: u64, state: &PartitionState) -> Self {
-        let (high_watermark, log_start_offset) = (state.end_offset(), state.log_start_offset());
-        let (compaction, transactions) = (state.compaction().clone(), state.transactions().clone());
+        let high_watermark = state.end_offset();
+        let log_start_offset = state.log_start_offset();
+        let compaction = state.compaction().clone();
+        let transactions = state.transactions().clone();
         Self { end_index, high_watermark, log_start_offset, compaction, transactions, chain: state.chain().clone() }
     }
 
     /// Returns a test for a segment, given its first log index and offset: true if no retained record is read from this
     /// replica's entries before it. This is the only rule for what may be purged.
     pub(super) fn may_start_at(&self) -> impl Fn(u64, u64) -> bool + use<> {
-        let (is_obsolete, released) =
-            (self.compaction.may_start_at(self.log_start_offset), self.chain.released_end().index);
+        let is_obsolete = self.compaction.may_start_at(self.log_start_offset);
+        let released = self.chain.released_end().index;
         #[cfg(feature = "planted-bugs")]
         let released = match quorate_planted_bugs::PlantedBug::PurgeBeforeArchived.is_planted() {
             true if released > 0 => self.end_index,
@@ -98,7 +100,8 @@ impl Committed {
 impl PartitionMachine {
     pub(crate) fn new(tracker: Tracker, committed: Committed, clock: Arc<dyn WallClock>) -> Arc<Self> {
         let ages = Mutex::new(Ages::new(committed.end_index, clock.instant()));
-        let (tracker, committed) = (Mutex::new(tracker), watch::Sender::new(committed));
+        let tracker = Mutex::new(tracker);
+        let committed = watch::Sender::new(committed);
         Arc::new(Self { tracker, committed, clock, ages, forgotten: Mutex::default(), notes: OnceLock::new() })
     }
 

@@ -206,7 +206,8 @@ impl PartitionReplica {
     /// See [`ReplicaOpenError`]. A replica that may be corrupt is not started, and its files are not changed.
     pub async fn open(environment: &Environment, record: &ReplicaRecord) -> Result<Self, ReplicaOpenError> {
         debug_assert!(matches!(record.group, GroupId::Partition(_)));
-        let (env, rec) = (environment.clone(), record.clone());
+        let env = environment.clone();
+        let rec = record.clone();
         let open = move || {
             let mut recovery = PartitionRecovery::default();
             let opened = open_log(&env, &rec, None, Some(&mut recovery))?;
@@ -224,9 +225,11 @@ impl PartitionReplica {
         crate::open::write_first_entry(&store, record).await?;
         let state_machine = StateMachine::new(Machine::Partition(machine.clone()), store.clone(), applied);
         let raft = RaftReplica::start(environment, record, store, state_machine).await?;
-        let (clock, cold_reads) = (environment.clock.clone(), environment.cold_reads.clone());
-        let (queue, departures, first_times) = (Queue::default(), Departures::default(), Mutex::default());
-        let (segment_spans, cleaner, rebuilt_checkpoint, enlistments, key_index, indexing, turns) = Default::default();
+        let clock = environment.clock.clone();
+        let cold_reads = environment.cold_reads.clone();
+        let queue = Queue::default();
+        let departures = Departures::default();
+        let first_times = Mutex::default();
         let index_hold = IndexHold::new(raft.store().log().end_offset() > 0);
         Ok(Self {
             raft,
@@ -236,18 +239,18 @@ impl PartitionReplica {
             queue,
             departures,
             first_times,
-            segment_spans,
-            cleaner,
-            rebuilt_checkpoint,
+            segment_spans: Default::default(),
+            cleaner: Default::default(),
+            rebuilt_checkpoint: Default::default(),
             upload_hold: Mutex::default(),
-            enlistments,
+            enlistments: Default::default(),
             key_indexes: environment.key_indexes.clone(),
-            key_index,
+            key_index: Default::default(),
             run_tables: RunTables::default(),
             last_gap: Mutex::default(),
-            indexing,
+            indexing: Default::default(),
             index_hold,
-            turns,
+            turns: Default::default(),
             archived: Archived::new(environment),
             replay_pauses: Mutex::default(),
             awaited_retries: Mutex::default(),

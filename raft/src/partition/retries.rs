@@ -32,7 +32,8 @@ impl PartitionReplica {
             // Afterward, the log has every batch that an earlier leader has committed.
             self.raft.linearize().await?;
             // Read in this order: a batch moves from the queue into the log, and is then committed.
-            let (is_queued, high_watermark) = (self.queue.has(batch.producer_id), self.high_watermark());
+            let is_queued = self.queue.has(batch.producer_id);
+            let high_watermark = self.high_watermark();
             let outcome = self.machine.tracker().state().refusal(&append);
             match outcome {
                 Some(Outcome::Duplicate { base_offset }) if base_offset < high_watermark => {

@@ -24,8 +24,8 @@ impl PartitionReplica {
         if self.term() <= 1 || !accepts_any() {
             return false;
         }
-        let (key, mut awaited) =
-            ((batch.producer_id, batch.producer_epoch, batch.base_sequence), self.awaited_retries.lock());
+        let key = (batch.producer_id, batch.producer_epoch, batch.base_sequence);
+        let mut awaited = self.awaited_retries.lock();
         if batch.base_sequence <= 0 || awaited.contains(&key) {
             awaited.retain(|(producer_id, ..)| *producer_id != batch.producer_id);
             return false;

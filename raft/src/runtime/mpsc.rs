@@ -339,7 +339,8 @@ impl<T> Drop for Receiver<T> {
     fn drop(&mut self) {
         let mut state = self.0.state.lock();
         state.closed = true;
-        let (messages, receiver) = (mem::take(&mut state.messages), state.receiver.take());
+        let messages = mem::take(&mut state.messages);
+        let receiver = state.receiver.take();
         let blocked: Vec<_> = state.blocked.iter_mut().filter_map(|blocked| blocked.sender.take()).collect();
         drop(state);
         blocked.into_iter().for_each(Waker::wake);

@@ -19,7 +19,8 @@ async fn a_consumer_of_old_records_pauses_unless_it_would_fall_further_behind() 
     let clock = Arc::new(TestClock::default());
     let cluster = TestCluster::start_with(Setup { clock: clock.clone(), ..Setup::default() }).await;
     let leader = cluster.leader(PARTITION, &cluster.all()).await;
-    let (replica, budget) = (cluster.partition(leader), cluster.engine(leader).background());
+    let replica = cluster.partition(leader);
+    let budget = cluster.engine(leader).background();
     let append = async |sequence| cluster.append(leader, 1, sequence, 4, None).await.finish().await.unwrap();
     append(0).await;
     append(4).await;

@@ -110,7 +110,8 @@ async fn no_checkpoint_beyond_what_is_known_to_be_committed_is_used() {
     write(&cluster, leader, 0..10).await;
     cluster.settle().await;
     cluster.all().into_iter().for_each(|node| cluster.mark(node));
-    let (marked, marked_entries) = (offset_of(10, WRITERS.start), cluster.log(PARTITION, leader).len() as u64);
+    let marked = offset_of(10, WRITERS.start);
+    let marked_entries = cluster.log(PARTITION, leader).len() as u64;
     // Several more segments, without a tick.
     write(&cluster, leader, 10..30).await;
     cluster.settle().await;
@@ -179,7 +180,8 @@ async fn without_its_newest_checkpoint_a_log_is_read_from_an_older_one_on() {
         cluster.restart(node).await.unwrap();
         let sound = scanned_from(&cluster, node);
         cluster.crash(node);
-        let (disk, newest) = (cluster.disk(node), checkpoints.last().unwrap());
+        let disk = cluster.disk(node);
+        let newest = checkpoints.last().unwrap();
         match way {
             0 => disk.lose(newest),
             1 => disk.flip(newest, disk.bytes(newest).len() as u64 / 2, 0x10),

@@ -73,7 +73,8 @@ impl Topic {
     }
 
     async fn append(&self, batch: Bytes) {
-        let (kind, header) = (AppendKind::Native { expected_end_offset: None }, BatchHeader::parse(&batch).unwrap());
+        let kind = AppendKind::Native { expected_end_offset: None };
+        let header = BatchHeader::parse(&batch).unwrap();
         self.replica().append(kind, batch, &header, ()).await.finish().await.unwrap();
     }
 
@@ -114,7 +115,8 @@ impl Topic {
 
     /// Reads a replica to the end, and checks that its records are unchanged.
     async fn offsets(&self, node: NodeId, bytes_max: usize) -> Vec<u64> {
-        let (replica, mut offsets) = (self.cluster.partition(node), Vec::new());
+        let replica = self.cluster.partition(node);
+        let mut offsets = Vec::new();
         let mut next = replica.log_start_offset();
         while next < self.written.len() as u64 {
             let fetched = replica.read_sparse(next, bytes_max).await.unwrap();
@@ -322,7 +324,8 @@ async fn retention_sees_the_runs_as_the_oldest_records() {
     topic.write_many(200, 1_000_000).await;
     assert_eq!(retain(None, Some(2 * SEGMENT_BYTES)).await, Some(8));
     assert!(retain(None, Some(2 * SEGMENT_BYTES)).await > Some(8));
-    let (index, start) = (topic.force().await, replica.log_start_offset());
+    let index = topic.force().await;
+    let start = replica.log_start_offset();
     let retained: Vec<u64> = topic.latest(true).into_iter().filter(|offset| *offset >= start).collect();
     topic.expect(index, &retained).await;
 }
@@ -335,7 +338,8 @@ async fn lookups_by_time_find_the_records_in_runs() {
         topic.wait(1000);
     }
     let index = topic.force().await;
-    let (kept, replica) = (topic.latest(true), topic.replica());
+    let kept = topic.latest(true);
+    let replica = topic.replica();
     topic.expect(index, &kept).await;
     let greatest = async || replica.record_at(RecordTime::Greatest).await.unwrap().map(|found| found.offset);
     assert_eq!(greatest().await, Some(349));

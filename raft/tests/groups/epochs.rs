@@ -44,7 +44,8 @@ async fn leader_after(cluster: &TestCluster, leader: NodeId) -> NodeId {
 async fn every_leader_knows_where_the_epochs_before_it_end() {
     let mut cluster = TestCluster::start_with(Setup { segment_bytes: 2_000, ..Setup::default() }).await;
     let mut leader = cluster.leader(PARTITION, &cluster.all()).await;
-    let (mut positions, mut sequence) = (Positions::new(), 0);
+    let mut positions = Positions::new();
+    let mut sequence = 0;
     for round in 0..6 {
         // Some epochs have no records.
         for records in 1..=round % 3 * 4 {

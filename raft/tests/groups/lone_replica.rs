@@ -43,7 +43,8 @@ async fn a_lone_replica_gives_way_though_both_nodes_lose_power_at_any_moment() {
         drive(&cluster, ReplacementStep::Add, Some(target), Some(source)).await;
         drive(&cluster, ReplacementStep::CatchUp, Some(target), Some(source)).await;
 
-        let (leaving, add) = (cluster.partition(source), Some((replica_of(PARTITION, target), target)));
+        let leaving = cluster.partition(source);
+        let add = Some((replica_of(PARTITION, target), target));
         let replacement = Replacement { add, drop: Some(replica_of(PARTITION, source)) };
         let switching =
             tokio::spawn(async move { leaving.raft().take_step(ReplacementStep::Switch, replacement).await });

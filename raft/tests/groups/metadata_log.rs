@@ -108,7 +108,8 @@ async fn a_new_replica_begins_with_a_snapshot() {
     assert!(cluster.metadata(joined).wait_applied(index, WAIT_TIMEOUT).await);
     // The new membership comes after `index` and reserves ids, so `state` is outdated by now.
     eventually("equal metadata", async || {
-        let (theirs, ours) = (cluster.metadata(leads).state(), cluster.metadata(joined).state());
+        let theirs = cluster.metadata(leads).state();
+        let ours = cluster.metadata(joined).state();
         (theirs == ours && theirs.topics().eq(state.topics())).then_some(())
     })
     .await;

@@ -138,7 +138,8 @@ async fn a_partition_that_nobody_writes_to_begins_no_segments() {
     writer.pass(YEAR).await;
     let now_ms = writer.clock.now_ms();
     writer.write(now_ms).await;
-    let (segments, last) = (writer.segments(), writer.last_index());
+    let segments = writer.segments();
+    let last = writer.last_index();
     for _ in 0..9 {
         writer.pass(11 * SECOND).await;
     }
@@ -146,7 +147,8 @@ async fn a_partition_that_nobody_writes_to_begins_no_segments() {
     writer.pass(2 * SECOND).await;
     assert_eq!(writer.first_offset(), 1, "it goes when it is too old all the same");
     writer.relieved(last + 1).await;
-    let (segments, last) = (writer.segments(), writer.last_index());
+    let segments = writer.segments();
+    let last = writer.last_index();
     for _ in 0..9 {
         writer.pass(YEAR).await;
     }

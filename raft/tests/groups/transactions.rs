@@ -49,7 +49,8 @@ async fn end(replica: &PartitionReplica, number: u64, commit: bool) -> bool {
 
 /// The offsets of the records that a reader of committed records gets.
 async fn committed(replica: &PartitionReplica, bytes_max: usize) -> Vec<u64> {
-    let (mut next, mut offsets) = (replica.log_start_offset(), Vec::new());
+    let mut next = replica.log_start_offset();
+    let mut offsets = Vec::new();
     loop {
         let fetched = replica.read_committed(next, bytes_max).await.unwrap();
         for (head, rest) in fetched.frames.iter().map(|frame| frame.stamped_batch().unwrap()) {
@@ -68,7 +69,8 @@ async fn committed(replica: &PartitionReplica, bytes_max: usize) -> Vec<u64> {
 #[tokio::test]
 async fn an_open_transaction_holds_back_all_later_records() {
     let (_cluster, _, replica) = start().await;
-    let (first, second) = (write(&replica, 1, 0).await, write(&replica, 2, 0).await);
+    let first = write(&replica, 1, 0).await;
+    let second = write(&replica, 2, 0).await;
     assert!(end(&replica, 2, true).await && !end(&replica, 2, false).await);
     assert_eq!((replica.stable_end(), committed(&replica, 1 << 20).await), (first, Vec::new()));
     assert!(replica.read_recent(first, 1 << 20).is_empty() && replica.read_recent(second, 1 << 20).is_empty());
@@ -96,7 +98,8 @@ async fn aborted_transactions_stay_hidden_in_pages_and_after_restarts() {
     // This one spans all pages.
     write(&replica, 1, 0).await;
     for number in 2..80 {
-        let (offset, commit) = (write(&replica, number, 0).await, number % 3 == 0);
+        let offset = write(&replica, number, 0).await;
+        let commit = number % 3 == 0;
         write(&replica, 1, 0).await;
         end(&replica, number, commit).await;
         expected.extend(commit.then_some(offset));
@@ -144,15 +147,16 @@ async fn compaction_waits_for_open_transactions_and_no_aborted_record_supersedes
     let mut latest = [0; 5];
     for number in 1..100 {
         // The last transactions are all aborted, so whole reads of the pass find nothing.
-        let (key, commit) = (number % 5, number < 60 && number % 3 != 0);
+        let key = number % 5;
+        let commit = number < 60 && number % 3 != 0;
         let offset = write(&replica, number, key).await;
         end(&replica, number, commit).await;
         latest[key as usize] = if commit { offset } else { latest[key as usize] };
     }
     latest[0] = write(&replica, 100, 0).await;
     let (index, _) = replica.request_compaction().await.unwrap();
-    let (policy, limits) =
-        (CompactionPolicy::default(), CleanerLimits { memory_bytes: 1 << 20, pace: CatchUp::new(0) });
+    let policy = CompactionPolicy::default();
+    let limits = CleanerLimits { memory_bytes: 1 << 20, pace: CatchUp::new(0) };
     assert_eq!(replica.compact(&policy, SEGMENT_BYTES, &limits).await.unwrap(), None);
 
     // Transactions that always overlap postpone the pass only once.

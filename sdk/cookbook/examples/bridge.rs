@@ -6,7 +6,8 @@ use quorate_cookbook::{Error, bridge::Bridge, create_topic, setup, unix_time_ms}
 #[tokio::main]
 async fn main() -> Result<(), Error> {
     let setup = setup().await?;
-    let (from, to) = (TopicName::parse("orders")?, TopicName::parse("archive/orders")?);
+    let from = TopicName::parse("orders")?;
+    let to = TopicName::parse("archive/orders")?;
     for topic in [&from, &to] {
         create_topic(&setup.client, topic, 2).await?;
     }

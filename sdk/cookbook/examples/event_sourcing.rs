@@ -19,11 +19,13 @@ async fn main() -> Result<(), Error> {
     let (one, two) = tokio::join!(withdraw(), withdraw());
     println!("one teller: {}", one.map_or_else(|why| why.to_string(), |_| "paid".to_owned()));
     println!("the other:  {}", two.map_or_else(|why| why.to_string(), |_| "paid".to_owned()));
-    let (alice, bob) = (accounts.load("alice").await?.0.account, accounts.load("bob").await?.0.account);
+    let alice = accounts.load("alice").await?.0.account;
+    let bob = accounts.load("bob").await?.0.account;
     println!("alice has {} cents, by replay", alice.cents);
 
     // This database is new in each run, so its group must be new, too.
-    let (group, database) = (format!("balances-{}", unix_time_ms()), rusqlite::Connection::open_in_memory()?);
+    let group = format!("balances-{}", unix_time_ms());
+    let database = rusqlite::Connection::open_in_memory()?;
     let mut projection = Projection::start(&accounts, &group, database).await?;
     let catch_up = async {
         while projection.total()? != alice.cents + bob.cents {

@@ -18,7 +18,8 @@ async fn main() -> Result<(), Error> {
     let producer = setup.client.producer(&topic).build().await?;
     for price in ["101", "102", "99"] {
         producer.send(Record::new(price, unix_time_ms()).with_key("tea").into()).await?.await?;
-        let (first, second) = (one.next().await.ok_or("closed")??, other.next().await.ok_or("closed")??);
+        let first = one.next().await.ok_or("closed")??;
+        let second = other.next().await.ok_or("closed")??;
         println!("{first}\n{second}");
     }
     Ok(())

@@ -103,7 +103,9 @@ fn hash_of(record: &Record) -> Option<Hash> {
 pub async fn verify(client: &Client, topic: &TopicName, known: Option<Known>) -> Result<Verified, Error> {
     let consumer = client.consumer(topic).partitions(vec![PARTITION]).until(Position::Last);
     let mut entries = consumer.build().await?;
-    let (mut last, mut count, mut holds) = ([0; 32], 0, known.is_none());
+    let mut last = [0; 32];
+    let mut count = 0;
+    let mut holds = known.is_none();
     while let Some(entry) = entries.next().await {
         let entry = entry?;
         let hash = chain(&last, entry.offset, entry.record.value.as_deref().unwrap_or_default());
@@ -111,7 +113,8 @@ pub async fn verify(client: &Client, topic: &TopicName, known: Option<Known>) ->
             return Ok(Verified::Broken { offset: entry.offset });
         }
         holds |= known == Some(Known { offset: entry.offset, hash });
-        (last, count) = (hash, count + 1);
+        last = hash;
+        count += 1;
     }
     if !holds {
         return Ok(Verified::Replaced);

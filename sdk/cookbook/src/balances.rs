@@ -48,7 +48,8 @@ impl Balance for Idempotent {
     fn apply(&mut self, record: &ConsumedRecord, cents: u64) {
         let next = self.next_offsets.entry(record.id()).or_default();
         if record.offset >= *next {
-            (*next, self.cents) = (record.offset + 1, self.cents + cents);
+            *next = record.offset + 1;
+            self.cents += cents;
         }
     }
 
@@ -63,7 +64,8 @@ impl Balance for Idempotent {
 /// # Errors
 /// Fails if the sum is wrong.
 pub async fn payments_add_up<B: Balance>(cluster: &mut SimulatedCluster) -> Result<(), Error> {
-    let (client, topic) = (cluster.client().await?, TopicName::parse("payments")?);
+    let client = cluster.client().await?;
+    let topic = TopicName::parse("payments")?;
     client.create_topic(&topic, TopicConfig::default()).await?;
     let group = client.group_consumer(&"billing".parse()?, [topic.clone()]);
     let consumer = group.session_timeout(SESSION_TIMEOUT).build().await?;

@@ -48,7 +48,8 @@ impl Bridge {
                 let polled = consumer.poll(READ_WAIT).await?;
                 let mut polled = polled.into_iter().peekable();
                 while polled.peek().is_some() {
-                    let (mut records, mut bytes) = (Vec::new(), 0);
+                    let mut records = Vec::new();
+                    let mut bytes = 0;
                     while records.len() < BATCH_RECORDS
                         && let Some(record) =
                             polled.next_if(|record| records.is_empty() || bytes + size(record) <= BATCH_BYTES)

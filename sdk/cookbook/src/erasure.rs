@@ -51,7 +51,8 @@ impl People {
     /// Fails if the person is unknown or erased.
     pub async fn append(&self, person: &str, event: &[u8]) -> Result<(), Error> {
         let key = self.key(person).await?.ok_or("the person is unknown or erased")?;
-        let (nonce, mut sealed) = (rand::random::<[u8; NONCE_LEN]>(), event.to_vec());
+        let nonce = rand::random::<[u8; NONCE_LEN]>();
+        let mut sealed = event.to_vec();
         key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::from(person), &mut sealed)
             .map_err(|_| "the event is too large")?;
         let record = Record::new([&nonce[..], &sealed].concat(), unix_time_ms());

@@ -72,7 +72,8 @@ async fn a_trail_is_intact_until_somebody_writes_what_does_not_fit() {
     // Several write at the same time, and a node dies meanwhile: the chain stays one.
     let writers: Vec<_> = (0..3)
         .map(|writer| {
-            let (client, audit) = (client.clone(), audit.clone());
+            let client = client.clone();
+            let audit = audit.clone();
             tokio::spawn(
                 async move { audit_trail::append(&client, &audit, &format!("entry of {writer}")).await.unwrap() },
             )
@@ -187,7 +188,8 @@ async fn a_subscriber_that_does_not_read_is_left_behind_and_holds_up_nobody() {
 async fn a_bridge_copies_each_record_once_also_if_there_are_two() {
     let mut cluster = Cluster::start(3).await.unwrap();
     let client = cluster.client().await.unwrap();
-    let (from, to) = (topic("orders"), topic("archive/orders"));
+    let from = topic("orders");
+    let to = topic("archive/orders");
     for topic in [&from, &to] {
         create_topic(&client, topic, 1).await.unwrap();
     }
@@ -211,8 +213,10 @@ async fn a_bridge_copies_each_record_once_also_if_there_are_two() {
 #[tokio::test(flavor = "multi_thread")]
 async fn all_instances_agree_on_the_flags_after_a_leader_fails() {
     let mut cluster = Cluster::start(3).await.unwrap();
-    let (client, name) = (cluster.client().await.unwrap(), topic("flags"));
-    let (admin, service) = (Flags::open(&client, &name).await.unwrap(), Flags::open(&client, &name).await.unwrap());
+    let client = cluster.client().await.unwrap();
+    let name = topic("flags");
+    let admin = Flags::open(&client, &name).await.unwrap();
+    let service = Flags::open(&client, &name).await.unwrap();
     for flag in ["kept", "disabled", "removed"] {
         admin.set(flag, true).await.unwrap();
     }

@@ -118,7 +118,8 @@ mod tests {
 
     #[test]
     fn a_proof_of_the_secret_counts_for_one_connection_and_one_direction() {
-        let (secret, other) = (Secret::generate(), Secret::generate());
+        let secret = Secret::generate();
+        let other = Secret::generate();
         let proof = prove_cluster_secret(&secret, Side::Caller, &HERE);
         assert!(knows_cluster_secret(&secret, Side::Caller, &HERE, &proof));
         assert!(!knows_cluster_secret(&other, Side::Caller, &HERE, &proof));
@@ -128,7 +129,8 @@ mod tests {
 
     #[test]
     fn an_invitation_convinces_both_sides_on_one_connection() {
-        let (invitation, other) = (Secret::generate(), Secret::generate());
+        let invitation = Secret::generate();
+        let other = Secret::generate();
         let verifier = invitation_verifier(&invitation);
         let proof = prove_invitation(&invitation, &HERE);
         let answer = check_invitation(&verifier, &HERE, &proof).unwrap_or_default();

@@ -96,7 +96,8 @@ mod tests {
         limit: Duration,
         answers: impl Fn(SocketAddr) -> Option<io::Result<u16>>,
     ) -> (io::Result<u16>, Vec<(u16, Duration)>) {
-        let (began, tries) = (Instant::now(), Mutex::default());
+        let began = Instant::now();
+        let tries = Mutex::default();
         let connect = |address: SocketAddr| {
             Vec::push(&mut tries.lock().unwrap(), (address.port(), began.elapsed()));
             let answer = answers(address);
@@ -158,7 +159,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_listener_that_takes_no_connections_does_not_hide_one_that_does() {
-        let ((stuck, _stuck), (healthy, _healthy)) = (listen(1), listen(8));
+        let (stuck, _stuck) = listen(1);
+        let (healthy, _healthy) = listen(8);
         // Once its queue is full, new connections are dropped silently, as behind a broken firewall.
         let mut queued = Vec::new();
         while let Ok(stream) = timeout(HEAD_START_MAX, TcpStream::connect(stuck)).await {

@@ -43,8 +43,8 @@ pub fn with_private_key(batch: Bytes, user: &str) -> Bytes {
     if !has_key(&batch) || verify_crc(&batch).is_err() {
         return batch;
     }
-    let (id, mut batch) =
-        (stamp_of_key(&[&batch[PRODUCER_ID], user.as_bytes()].concat(), &[]).producer_id, Vec::from(batch));
+    let id = stamp_of_key(&[&batch[PRODUCER_ID], user.as_bytes()].concat(), &[]).producer_id;
+    let mut batch = Vec::from(batch);
     batch[PRODUCER_ID].copy_from_slice(&id.to_be_bytes());
     let checksum = crc32c(&batch[CHECKSUM.end..]);
     batch[CHECKSUM].copy_from_slice(&checksum.to_be_bytes());

@@ -201,7 +201,8 @@ fn interleaved(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
     let first_is_v6 = addresses.first().is_some_and(SocketAddr::is_ipv6);
     let (preferred, others): (Vec<_>, Vec<_>) =
         addresses.into_iter().partition(|address| address.is_ipv6() == first_is_v6);
-    let (mut preferred, mut others) = (preferred.into_iter(), others.into_iter());
+    let mut preferred = preferred.into_iter();
+    let mut others = others.into_iter();
     let mut ordered = Vec::with_capacity(preferred.len() + others.len());
     while preferred.len() + others.len() > 0 {
         ordered.extend(preferred.next());

@@ -61,7 +61,8 @@ pub struct RestorePlan {
 /// The report of a dry run, without the warnings.
 impl fmt::Display for RestorePlan {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (kind, time) = (if self.is_whole { "whole" } else { "partial" }, moment::format(self.time_ms));
+        let kind = if self.is_whole { "whole" } else { "partial" };
+        let time = moment::format(self.time_ms);
         writeln!(formatter, "would restore the {kind} point of {time} from {}", self.location)?;
         writeln!(formatter, "hash {}, {} bytes per replica", self.hash, self.bytes)?;
         for (name, ends) in self.topics.iter().filter(|(name, _)| !name.is_system()) {

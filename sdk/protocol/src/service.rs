@@ -47,7 +47,8 @@ macro_rules! service {
             $(
                 $(#[$new_doc])*
                 fn $new_call(self, context: Context $(, $new_name: $new_type)?) -> impl Future<Output = Result<$new_answer, ApiError>> + Send {
-                    let ($api, $context) = (self, context);
+                    let $api = self;
+                    let $context = context;
                     async move $default
                 }
             )*

@@ -166,8 +166,10 @@ where
         }
         let mut prefix = &self.buffer[..PREFIX];
         let of_prefix = crc32c(&prefix[..CHECKSUM_AT]);
-        let (message, size) = (prefix.get_u32_le() as usize, prefix.get_u32_le() as usize);
-        let (of_message, checksum) = (prefix.get_u32_le(), prefix.get_u32_le());
+        let message = prefix.get_u32_le() as usize;
+        let size = prefix.get_u32_le() as usize;
+        let of_message = prefix.get_u32_le();
+        let checksum = prefix.get_u32_le();
         if prefix.get_u32_le() != of_prefix {
             return Poll::Ready(Err(damaged()));
         }

@@ -151,7 +151,10 @@ impl ConsumerBuilder {
         for partition in &partitions {
             require_partition(&topic, *partition)?;
         }
-        let (client, from, until, fetch) = (&self.client, self.from, self.until, self.fetch);
+        let client = &self.client;
+        let from = self.from;
+        let until = self.until;
+        let fetch = self.fetch;
         let starts: Vec<(PartitionId, Start)> = stream::iter(partitions)
             .map(|index| async move {
                 let partition = PartitionId { topic: topic.id, index };

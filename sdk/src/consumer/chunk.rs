@@ -127,14 +127,17 @@ impl Chunk {
     /// The records from the wanted offset on.
     pub(crate) fn decode(self, id: PartitionId, topic: &Arc<TopicName>) -> Decoded {
         let mut reader = RecordReader::new(self.batches, self.offset, DecodeLimits::of_readers());
-        let (mut records, mut next_offset, mut bytes) = (Vec::new(), self.offset, 0);
+        let mut records = Vec::new();
+        let mut next_offset = self.offset;
+        let mut bytes = 0;
         let stop = loop {
             if bytes >= DECODED_BYTES_MAX && next_offset < self.next_offset {
                 break Some(Stop::Full);
             }
             match reader.read(|_| true) {
                 ReadStep::Record { offset, record, memory_size } => {
-                    (next_offset, bytes) = (offset + 1, bytes + size_of::<ConsumedRecord>() + memory_size);
+                    next_offset = offset + 1;
+                    bytes = bytes + size_of::<ConsumedRecord>() + memory_size;
                     records.push(ConsumedRecord { topic: Arc::clone(topic), partition: id.index, offset, record, id });
                 }
                 ReadStep::Undecodable(found) if matches!(found.cause, BatchError::CrcMismatch { .. }) => {
@@ -202,7 +205,8 @@ mod tests {
     fn batches_of_kafkas_clients_are_decoded() {
         let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../log-engine/record/tests/clients");
         let files = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
-        let (mut batches, mut end) = (Vec::new(), 0);
+        let mut batches = Vec::new();
+        let mut end = 0;
         for file in files.filter(|file| file.extension().is_some_and(|extension| extension == "batch")) {
             let batch = std::fs::read(file).unwrap();
             batches.extend_from_slice(&stamp(&batch, end, 1));

@@ -113,7 +113,8 @@ impl Engine {
     pub(crate) fn new(client: Client, settings: FetchSettings) -> Self {
         let (sender, fetched) = mpsc::channel(CHUNKS_READY_MAX);
         let in_flight = Arc::new(Semaphore::new(FETCHES_IN_FLIGHT_MAX));
-        let (partitions, ready) = (BTreeMap::new(), Vec::new().into_iter());
+        let partitions = BTreeMap::new();
+        let ready = Vec::new().into_iter();
         Self {
             client,
             settings,
@@ -179,8 +180,11 @@ impl Engine {
     pub(crate) fn seek(&mut self, partition: PartitionId, offset: u64, at_first: bool) -> bool {
         self.discard_ready(partition);
         let Some(assigned) = self.partitions.get_mut(&partition) else { return false };
-        (assigned.position, assigned.at_first, assigned.task) = (offset, at_first, None);
-        (assigned.was_read, assigned.read_epoch) = (false, None);
+        assigned.position = offset;
+        assigned.at_first = at_first;
+        assigned.task = None;
+        assigned.was_read = false;
+        assigned.read_epoch = None;
         assigned.compacted = CompactedReads::starting_at(offset, at_first);
         true
     }
@@ -247,7 +251,9 @@ impl Engine {
         let offset = first.offset;
         self.ready = Vec::new().into_iter();
         if let Some(assigned) = self.partitions.get_mut(&partition) {
-            (assigned.position, assigned.read_epoch, assigned.task) = (offset, None, None);
+            assigned.position = offset;
+            assigned.read_epoch = None;
+            assigned.task = None;
         }
     }
 
@@ -309,7 +315,8 @@ impl Engine {
         }
         if decoded.stop.is_some() {
             // The rest of the chunk is fetched again.
-            (assigned.task, assigned.read_epoch) = (None, None);
+            assigned.task = None;
+            assigned.read_epoch = None;
         }
         // Return the records before a failure first; the next call reports it.
         match decoded.stop.filter(|_| decoded.records.is_empty() && !assigned.is_done()) {
@@ -388,7 +395,8 @@ impl Engine {
                 if chunk.next_offset() < assigned.position {
                     self.lost.insert(fetched.partition);
                 }
-                (assigned.was_read, assigned.read_epoch) = (false, None);
+                assigned.was_read = false;
+                assigned.read_epoch = None;
                 assigned.advance(chunk.next_offset());
                 return None;
             }
@@ -398,7 +406,8 @@ impl Engine {
                     return Some(Err(missed_delete(&assigned.topic, fetched.partition.index, assigned.position)));
                 }
                 assigned.compacted.note(chunk, fetched.high_watermark);
-                (assigned.at_first, assigned.was_read) = (false, true);
+                assigned.at_first = false;
+                assigned.was_read = true;
                 assigned.read_epoch = chunk.epochs().map(|(_, last)| last).or(assigned.read_epoch);
             }
         }

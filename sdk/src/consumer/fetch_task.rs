@@ -87,7 +87,8 @@ impl FetchTask {
                         }
                     }
                     Ok((chunk, end)) => {
-                        (self.unknown_since, high_watermark) = (None, end);
+                        self.unknown_since = None;
+                        high_watermark = end;
                         break self.check_what_it_follows(&chunk).await.unwrap_or(Ok(chunk));
                     }
                     Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
@@ -144,7 +145,8 @@ impl FetchTask {
     /// is needed.
     async fn park(&mut self) -> Option<Found> {
         let Self { partition: PartitionId { topic, index: partition }, offset, settings, .. } = *self;
-        let (router, max_bytes) = (self.client.router(), settings.bytes as u32);
+        let router = self.client.router();
+        let max_bytes = settings.bytes as u32;
         let fetch = |serve_from| ParkedFetch { number: 0, topic, partition, offset, max_bytes, serve_from };
         loop {
             let attempt = attempt_timeout(self.client.timeout());

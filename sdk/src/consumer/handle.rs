@@ -189,7 +189,8 @@ impl Consumer {
     /// # Errors
     /// [`Error::TimedOut`] if one of the partitions has no leader before the timeout.
     pub async fn end_offsets(&self) -> Result<BTreeMap<PartitionIndex, u64>, Error> {
-        let (client, isolation) = (self.engine.client(), self.engine.settings().isolation);
+        let client = self.engine.client();
+        let isolation = self.engine.settings().isolation;
         stream::iter(self.engine.partitions())
             .map(|id| async move { Ok((id.index, client.end_offset(id, isolation).await?)) })
             .buffer_unordered(OFFSETS_IN_FLIGHT_MAX)

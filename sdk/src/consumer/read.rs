@@ -137,7 +137,8 @@ impl Client {
             max_wait: Duration::ZERO,
             serve_from: ServeFrom::Leader,
         };
-        let (mut backoff, deadline) = (Backoff::default(), Instant::now() + self.timeout());
+        let mut backoff = Backoff::default();
+        let deadline = Instant::now() + self.timeout();
         loop {
             let fetch =
                 |api: NodeApi, context| api.fetch_across_gaps(context, FetchRequest { offset, ..request }, isolation);
@@ -146,7 +147,8 @@ impl Client {
                 Ok(SparseFetchResponse { response, compacted }) => {
                     let chunk = Chunk::check(place.clone(), offset, response.batches.into_bytes(), compacted)?;
                     if chunk.has_batches() {
-                        let (next, high_watermark) = (chunk.next_offset(), response.high_watermark);
+                        let next = chunk.next_offset();
+                        let high_watermark = response.high_watermark;
                         let end_offset = match high_watermark > next {
                             true => high_watermark,
                             false => self.end_offset(id, isolation).await?.max(next),

@@ -19,7 +19,8 @@ fn is_recovered_between(before: i32, after: i32) -> bool {
 impl FetchTask {
     /// Checks that `chunk` continues the records read before it. If not, returns what to do instead of handing it out.
     pub(super) async fn check_what_it_follows(&self, chunk: &Chunk) -> Option<Result<Chunk, Error>> {
-        let (before, (next, _)) = (self.read_epoch?, chunk.epochs()?);
+        let before = self.read_epoch?;
+        let (next, _) = chunk.epochs()?;
         if !is_recovered_between(before, next) {
             return None;
         }
@@ -114,7 +115,8 @@ impl FetchTask {
 
     /// The end offset and the high watermark of the surviving replica at each recovery, oldest first.
     async fn recoveries(&self) -> Result<Vec<(u64, u64)>, Error> {
-        let (topic, partition) = (self.partition.topic, self.partition.index);
+        let topic = self.partition.topic;
+        let partition = self.partition.index;
         let call = self.client.call(format!("list the recoveries of {}", self.place()));
         let ask = |api: NodeApi, context| async move {
             api.topics(context, TopicsRequest { selector: TopicSelector::Id(topic), min_metadata_index: 0 }).await

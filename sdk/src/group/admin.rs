@@ -111,7 +111,8 @@ impl Client {
     /// # Errors
     /// [`Error::Refused`] with [`ErrorCode::UnknownGroup`], [`ErrorCode::UnknownTopic`] or [`ErrorCode::GroupNotEmpty`].
     pub async fn delete_offsets(&self, name: &Name, topic: &TopicName) -> Result<usize, Error> {
-        let (topic, group) = (self.topic(topic).await?.id, self.group(name).await?);
+        let topic = self.topic(topic).await?.id;
+        let group = self.group(name).await?;
         let offsets: Vec<_> =
             group.committed.iter().filter(|(id, _)| id.topic == topic).map(|(id, _)| (*id, None)).collect();
         self.reset_group(name, &offsets).await.map(|()| offsets.len())
@@ -125,7 +126,8 @@ impl Client {
     /// [`Error::Refused`] with [`ErrorCode::GroupNotEmpty`](crate::ErrorCode::GroupNotEmpty).
     pub async fn reset_group(&self, name: &Name, offsets: &[(PartitionId, Option<u64>)]) -> Result<(), Error> {
         for chunk in offsets.chunks(OFFSETS_PER_COMMIT_MAX) {
-            let (group, offsets) = (name.clone(), chunk.to_vec());
+            let group = name.clone();
+            let offsets = chunk.to_vec();
             let request = GroupRequest::Commit { group, committer: Committer::Outside, offsets };
             self.coordinate(name, "reset", request, Duration::ZERO).await?;
         }

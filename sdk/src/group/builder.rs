@@ -192,7 +192,8 @@ impl GroupConsumerBuilder {
             ("rebalance_timeout", rebalance_timeout, REBALANCE_TIMEOUT_BOUNDS),
         ] {
             if !bounds.contains(value) {
-                let (low, high) = (bounds.start(), bounds.end());
+                let low = bounds.start();
+                let high = bounds.end();
                 return invalid(format!("{name} is {value:?}, but must be between {low:?} and {high:?}"));
             }
         }

@@ -282,7 +282,8 @@ impl GroupConsumer {
     /// # Errors
     /// [`Error::TimedOut`] if one of the partitions has no leader before the timeout.
     pub async fn lag(&self) -> Result<BTreeMap<PartitionId, Lag>, Error> {
-        let (client, isolation) = (self.engine.client(), self.engine.settings().isolation);
+        let client = self.engine.client();
+        let isolation = self.engine.settings().isolation;
         let positions = self.engine.partitions().filter_map(|id| Some((id, self.engine.position(id)?)));
         stream::iter(positions.collect::<Vec<_>>())
             .map(|(id, offset)| async move { Ok((id, client.lag_isolated(id, offset, isolation).await?)) })

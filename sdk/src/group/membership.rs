@@ -75,7 +75,9 @@ pub(super) struct Membership {
 
 impl Membership {
     pub(super) async fn join(client: Client, group: Name, settings: MemberSettings) -> Result<Self, Error> {
-        let (told, news, changed) = (Mutex::default(), Notify::new(), Notify::new());
+        let told = Mutex::default();
+        let news = Notify::new();
+        let changed = Notify::new();
         let has_news = AtomicBool::new(false);
         let joining = Mutex::default();
         let shared = Arc::new(Shared { client, group, settings, told, joining, news, has_news, changed });
@@ -194,12 +196,16 @@ impl Shared {
     /// Joins. `was` is the previous member id, which the coordinator may not have removed yet.
     async fn join(&self, was: Option<MemberId>) -> Result<(), Error> {
         let member = *self.joining().get_or_insert_with(|| MemberId(rand::random()));
-        let (group, join, max_wait) = (self.group.clone(), Some(self.settings.clone()), Duration::ZERO);
+        let group = self.group.clone();
+        let join = Some(self.settings.clone());
+        let max_wait = Duration::ZERO;
         let heartbeat = Heartbeat { group, member, epoch: 0, join, was, owned: Vec::new(), max_wait };
         let assignment = self.send(heartbeat).await?;
         *self.joining() = None;
         let mut told = self.told();
-        (told.member, told.assignment, told.failure) = (Some(member), assignment, None);
+        told.member = Some(member);
+        told.assignment = assignment;
+        told.failure = None;
         drop(told);
         self.notify();
         Ok(())

@@ -89,7 +89,9 @@ impl Accumulator {
         deadlines: Arc<LingerDeadlines>,
         failures: Arc<UnobservedFailures>,
     ) -> Self {
-        let (state, changed, ended) = (Mutex::default(), Notify::new(), watch::Sender::new(false));
+        let state = Mutex::default();
+        let changed = Notify::new();
+        let ended = watch::Sender::new(false);
         Self { partition, batching, deadlines, failures, state, changed, ended }
     }
 

@@ -78,7 +78,10 @@ pub struct Appended {
 
 impl Append {
     pub(crate) fn new(client: Client, topic: TopicName) -> Self {
-        let (records, partition, expected_end_offset, idempotency_key) = (Vec::new(), None, None, None);
+        let records = Vec::new();
+        let partition = None;
+        let expected_end_offset = None;
+        let idempotency_key = None;
         Self {
             client,
             topic,
@@ -136,7 +139,8 @@ impl Append {
     /// If several writers expect the same offset, only one succeeds. The others fail with
     /// [`ErrorCode::EndOffsetMismatch`], and have appended nothing. A retry after a lost response is never such a conflict.
     pub fn if_last(mut self, offset: impl Into<Option<u64>>) -> Self {
-        (self.expected_last_offset, self.expected_history) = (Some(offset.into()), None);
+        self.expected_last_offset = Some(offset.into());
+        self.expected_history = None;
         self
     }
 
@@ -229,7 +233,8 @@ impl Append {
             return self.send_to(&self.client.topic(&self.topic).await?, batch, deadline).await;
         }
         // The appends of a key are small, so a lookup for each would halve their rate.
-        let (router, fetch) = (self.client.router(), self.client.topic(&self.topic));
+        let router = self.client.router();
+        let fetch = self.client.topic(&self.topic);
         let metadata_index = router.topology().metadata_index();
         let recent = router.recent_topics.get_or_fetch(&self.topic, metadata_index, fetch).await?;
         match self.send_to(&recent, batch, deadline).await {
@@ -397,7 +402,8 @@ impl Append {
         let left = left_until(deadline);
         let described = Place::of_partition(Some(&self.topic), partition);
         let call = Call::new(format!("append to {described}"), left).about(described);
-        let (expected_end_offset, timeout) = (self.expected_end_offset, attempt_timeout(left));
+        let expected_end_offset = self.expected_end_offset;
+        let timeout = attempt_timeout(left);
         let expected_last_offset = self.expected_last_offset;
         let needed = if self.idempotency_key.is_some() { KEYS_SINCE } else { 0 };
         let may_be_stored = &AtomicBool::new(!self.is_unique);

@@ -149,7 +149,8 @@ impl PartitionTask {
         }
         if let Some(reason) = self.shared.stopped() {
             for batch in self.accumulator.take_opened_until(now) {
-                let (place, reason) = (self.place(None), reason.to_owned());
+                let place = self.place(None);
+                let reason = reason.to_owned();
                 let error = ProduceError::EarlierBatchFailed { place, reason, outcome_unknown: false };
                 self.pending(batch.completion, batch.reserved).end(Err(error));
             }
@@ -165,7 +166,8 @@ impl PartitionTask {
         let failed = self.window.fail_from(number);
         let certain = failed.iter().all(|failed| !failed.outcome_unknown);
         let Some(first) = failed.first() else { return };
-        let (base_sequence, expected) = (first.batch.base_sequence, first.batch.expected_end_offset);
+        let base_sequence = first.batch.base_sequence;
+        let expected = first.batch.expected_end_offset;
         match (code, expected) {
             // The partition forgets producers that were idle for too long. Batches that are certainly not in the log
             // are safe to send under a new producer id.
@@ -220,7 +222,8 @@ impl PartitionTask {
             Some((node, failure)) => (*node, failure.reason().to_owned(), failure.code()),
             None => (None, "none; records are produced faster than the partition accepts them".into(), None),
         };
-        let (place, waited) = (self.place(node), self.delivery_timeout());
+        let place = self.place(node);
+        let waited = self.delivery_timeout();
         move |outcome_unknown| ProduceError::TimedOut { place, waited, reason, code, outcome_unknown }
     }
 

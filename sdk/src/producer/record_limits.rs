@@ -30,7 +30,8 @@ pub const fn large_record_advice(bytes_max: usize) -> &'static str {
 
 /// Fails with the reason if the record has more headers than readers accept.
 pub(super) fn check_headers(record: &Record) -> Result<(), String> {
-    let (count, count_max) = (record.headers.len(), DecodeLimits::default().header_count_max);
+    let count = record.headers.len();
+    let count_max = DecodeLimits::default().header_count_max;
     if count > count_max {
         return Err(format!("a record has {count} headers, the limit is {count_max}; move them into its value"));
     }

@@ -63,7 +63,8 @@ impl SentBatch {
         if let Err(error) = decoded {
             return Err((self.pending, error));
         }
-        let (opened_at, expected_end_offset) = (self.opened_at, self.expected_end_offset);
+        let opened_at = self.opened_at;
+        let expected_end_offset = self.expected_end_offset;
         let (completion, reserved) = self.pending.release();
         Ok(OpenBatch { builder, reserved, opened_at, due_at: opened_at, completion, expected_end_offset })
     }

@@ -342,7 +342,9 @@ mod tests {
                 random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
                 (random >> 33) % sides
             };
-            let (mut window, mut log, mut next) = (Window::new(5), Vec::new(), 0u32);
+            let mut window = Window::new(5);
+            let mut log = Vec::new();
+            let mut next = 0u32;
             let mut on_their_way = VecDeque::new();
             while log.len() < 50 || !window.is_empty() {
                 while next < 50 && window.has_room() && dice(2) == 0 {

@@ -112,8 +112,10 @@ impl Attempts {
                 tokio::time::sleep(pause).await;
                 return Ok(());
             }
-            let (action, waited) = (self.action.clone(), self.timeout);
-            let (place, code) = (self.place.clone(), failure.code());
+            let action = self.action.clone();
+            let waited = self.timeout;
+            let place = self.place.clone();
+            let code = failure.code();
             let reason = self.explain(failure);
             if matches!(failure, CallFailure::Unreachable(_)) && !self.outcome_unknown {
                 return Err(Error::Unreachable { action, place, waited, servers: servers(), reason });

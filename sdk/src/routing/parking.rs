@@ -98,7 +98,8 @@ impl Table {
                             // The node's remaining state is unknown.
                             requests.clear();
                             self.parked.clear();
-                            (self.restarted, self.restarting) = (None, false);
+                            self.restarted = None;
+                            self.restarting = false;
                         }
                         Err(_) => return,
                     }
@@ -113,7 +114,8 @@ impl Table {
     fn request(&mut self, new: Vec<Parked>) -> FetchAnyRequest {
         let restart = self.restarted.is_none_or(|last| last.elapsed() >= RESTART_INTERVAL);
         if restart {
-            (self.restarted, self.restarting) = (Some(Instant::now()), true);
+            self.restarted = Some(Instant::now());
+            self.restarting = true;
             self.parked.retain(|_, parked| !parked.found.is_closed());
         }
         let mut fetches: Vec<_> = match restart {
@@ -152,7 +154,8 @@ impl Table {
 }
 
 async fn send(connection: Connection, request: FetchAnyRequest) -> Answered {
-    let (restart, deadline) = (request.restart, Instant::now() + request.max_wait + ANSWER_WAIT);
+    let restart = request.restart;
+    let deadline = Instant::now() + request.max_wait + ANSWER_WAIT;
     (restart, connection.call(deadline, |api, context| async move { api.fetch_any(context, request).await }).await)
 }
 
@@ -213,8 +216,10 @@ mod tests {
 
     /// A node of version 7 that leads the only partition, which has one record.
     fn older_node() -> (Address, Arc<Mutex<u32>>) {
-        let (address, fetches) = (Arc::new(OnceLock::<Address>::new()), Arc::new(Mutex::new(0)));
-        let (own, counted) = (address.clone(), fetches.clone());
+        let address = Arc::new(OnceLock::<Address>::new());
+        let fetches = Arc::new(Mutex::new(0));
+        let own = address.clone();
+        let counted = fetches.clone();
         let started = test_node::start(7, 8, move |request| match request {
             QuorateApiRequest::Topics { .. } => QuorateApiResponse::Topics(Ok(test_node::topics(own.get().unwrap()))),
             QuorateApiRequest::Fetch { request } => {

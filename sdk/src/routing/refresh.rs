@@ -92,7 +92,8 @@ impl Router {
         let mut answers: FuturesUnordered<_> =
             addresses.into_iter().map(|address| self.clone().ask_one(address, topic, deadline)).collect();
         let mut until = deadline;
-        let (mut known, mut unknown) = (0, 0);
+        let mut known = 0;
+        let mut unknown = 0;
         while let Ok(Some(answer)) = timeout_at(until.into(), answers.next()).await {
             match answer {
                 Ok(response) if response.topics.is_empty() => unknown += 1,

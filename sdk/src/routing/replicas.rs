@@ -151,7 +151,8 @@ mod tests {
 
     #[test]
     fn one_that_failed_is_left_for_the_next_and_the_leader_comes_last() {
-        let (mut choice, now) = (ReplicaChoice::with_seed(0), Instant::now());
+        let mut choice = ReplicaChoice::with_seed(0);
+        let now = Instant::now();
         let mut picked = Vec::new();
         for _ in 0..3 {
             picked.push(pick(&mut choice, now));
@@ -163,7 +164,8 @@ mod tests {
 
     #[test]
     fn one_that_failed_is_tried_again_ever_more_rarely_until_it_answers() {
-        let (mut choice, mut now) = (ReplicaChoice::with_seed(0), Instant::now());
+        let mut choice = ReplicaChoice::with_seed(0);
+        let mut now = Instant::now();
         for doubled in [1, 2, 4, 8] {
             assert_eq!(pick(&mut choice, now), 2);
             choice.avoid_current(now);
@@ -178,7 +180,8 @@ mod tests {
 
     #[test]
     fn one_that_returns_nothing_for_long_is_left_but_not_one_that_answers_in_between() {
-        let (mut choice, now) = (ReplicaChoice::with_seed(0), Instant::now());
+        let mut choice = ReplicaChoice::with_seed(0);
+        let now = Instant::now();
         assert_eq!(pick(&mut choice, now), 2);
         choice.returned_nothing(now);
         choice.answered();
@@ -192,7 +195,8 @@ mod tests {
     #[test]
     fn a_consumer_of_one_node_asks_no_other_whatever_fails() {
         for node in 1..=3 {
-            let (mut choice, now) = (ReplicaChoice::only(NodeId(node)), Instant::now());
+            let mut choice = ReplicaChoice::only(NodeId(node));
+            let now = Instant::now();
             for _ in 0..3 {
                 assert_eq!(pick(&mut choice, now), node);
                 choice.avoid_current(now);
@@ -203,7 +207,8 @@ mod tests {
 
     #[test]
     fn a_partition_of_one_replica_or_none_is_no_problem() {
-        let (mut choice, now) = (ReplicaChoice::with_seed(7), Instant::now());
+        let mut choice = ReplicaChoice::with_seed(7);
+        let now = Instant::now();
         assert!(choice.pick(&[], now).is_none());
         choice.avoid_current(now);
         let leader = &replicas()[..1];

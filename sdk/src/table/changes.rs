@@ -70,7 +70,8 @@ pub(super) struct Subscriber {
 
 impl Subscriber {
     pub(super) fn new() -> (Self, TableChanges) {
-        let ((sender, receiver), queued_bytes) = (mpsc::unbounded_channel(), Arc::<AtomicUsize>::default());
+        let (sender, receiver) = mpsc::unbounded_channel();
+        let queued_bytes = Arc::<AtomicUsize>::default();
         (
             Self { queue: sender, queued_bytes: Arc::clone(&queued_bytes) },
             TableChanges { queue: receiver, queued_bytes },

@@ -107,7 +107,8 @@ mod tests {
         let response = Bytes::from(vec![7; 100]);
         let part = |at: usize| response.slice(at..at + 4);
         let consumed = |record| {
-            let (topic, id) = (Arc::new("orders".parse().unwrap()), PartitionId { topic: TopicId(1), index: 0 });
+            let topic = Arc::new("orders".parse().unwrap());
+            let id = PartitionId { topic: TopicId(1), index: 0 };
             ConsumedRecord { topic, partition: 0, offset: 0, record, id }
         };
         let mut entries = Entries::default();

@@ -58,8 +58,9 @@ impl Table {
     pub(super) fn start(consumer: Consumer, state: State, has_all_partitions: bool) -> Self {
         let (engine, topic) = consumer.into_parts();
         let partitions = (!has_all_partitions).then(|| engine.partitions().map(|id| id.index).collect());
-        let (client, state, is_paused) =
-            (engine.client().clone(), watch::Sender::new(state), watch::Sender::new(false));
+        let client = engine.client().clone();
+        let state = watch::Sender::new(state);
+        let is_paused = watch::Sender::new(false);
         let task = tokio::spawn(Reader::new(engine, topic, state.clone()).run(is_paused.subscribe()));
         let shared = Shared { client, topic, partitions, state, is_paused, _task: AbortOnDrop(task.abort_handle()) };
         Self { shared: Arc::new(shared) }
@@ -164,8 +165,10 @@ impl Table {
             return Err(error);
         }
         let mut ends = self.end_offsets(isolation).await?;
-        let (mut updates, timeout) = (self.shared.state.subscribe(), bounded(self.shared.client.timeout()));
-        let (mut positions, mut deadline) = (Vec::new(), Instant::now() + timeout);
+        let mut updates = self.shared.state.subscribe();
+        let timeout = bounded(self.shared.client.timeout());
+        let mut positions = Vec::new();
+        let mut deadline = Instant::now() + timeout;
         loop {
             let partition = {
                 let state = updates.borrow_and_update();
@@ -177,7 +180,8 @@ impl Table {
                 let Some((partition, _)) = ends.first() else { return Ok(()) };
                 let now: Vec<_> = ends.iter().map(|(partition, _)| progress(*partition).position).collect();
                 if now != positions {
-                    (positions, deadline) = (now, Instant::now() + timeout);
+                    positions = now;
+                    deadline = Instant::now() + timeout;
                 }
                 *partition
             };
@@ -189,7 +193,8 @@ impl Table {
 
     /// Returns the end offset of each partition, including new ones that the task does not know yet.
     async fn end_offsets(&self, isolation: Isolation) -> Result<Vec<(PartitionIndex, u64)>, Error> {
-        let (client, topic) = (&self.shared.client, self.shared.topic);
+        let client = &self.shared.client;
+        let topic = self.shared.topic;
         let partitions = match &self.shared.partitions {
             Some(partitions) => partitions.clone(),
             None => {

@@ -59,7 +59,8 @@ impl Reader {
     }
 
     async fn follow(&mut self, mut is_paused: watch::Receiver<bool>) -> Result<Infallible, Error> {
-        let (mut backoff, mut review_at) = (Backoff::default(), Instant::now());
+        let mut backoff = Backoff::default();
+        let mut review_at = Instant::now();
         loop {
             if *is_paused.borrow_and_update() {
                 self.set_paused(true);
@@ -120,7 +121,8 @@ impl Reader {
 
     /// Publishes the position of a partition. If its state is consistent there, also completes its reload.
     fn publish(&mut self, id: PartitionId) -> Result<(), Error> {
-        let (position, consistent_from) = (self.engine.position(id).unwrap_or(0), self.engine.consistent_from(id));
+        let position = self.engine.position(id).unwrap_or(0);
+        let consistent_from = self.engine.consistent_from(id);
         if (self.partitions.entry(id.index).or_default().target..consistent_from).contains(&position) {
             self.set_back(id.index, consistent_from)?;
         }
@@ -171,7 +173,8 @@ impl Reader {
     /// Moves the target of a partition. Fails if that happens so often that the reader will probably never reach it.
     fn set_back(&mut self, partition: PartitionIndex, target: u64) -> Result<(), Error> {
         let catch_up = self.partitions.entry(partition).or_default();
-        (catch_up.target, catch_up.setbacks) = (target, catch_up.setbacks + 1);
+        catch_up.target = target;
+        catch_up.setbacks += 1;
         if catch_up.setbacks <= SETBACKS_MAX {
             return Ok(());
         }
@@ -197,7 +200,8 @@ impl Reader {
 
     fn refused(&self, code: ErrorCode, message: String) -> Error {
         let topic = &self.state.borrow().topic;
-        let (action, place) = (format!("load the table of topic {topic}"), Place::of_topic(topic));
+        let action = format!("load the table of topic {topic}");
+        let place = Place::of_topic(topic);
         Error::Refused { action, place, code, message, outcome_unknown: false }
     }
 }

@@ -36,8 +36,17 @@ pub(super) struct State {
 
 impl State {
     pub(super) fn new(topic: TopicName, key: Option<Bytes>, limits: Limits) -> Self {
-        let (entries, progress, subscribers) = Default::default();
-        Self { topic, key, limits, entries, progress, reloads: 0, retried: None, failure: None, subscribers }
+        Self {
+            topic,
+            key,
+            limits,
+            entries: Default::default(),
+            progress: Default::default(),
+            reloads: 0,
+            retried: None,
+            failure: None,
+            subscribers: Default::default(),
+        }
     }
 
     pub(super) fn subscribe(&mut self, subscriber: Subscriber) {

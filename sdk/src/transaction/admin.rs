@@ -33,7 +33,8 @@ impl Client {
         const ACTION: &str = "list the transactions";
         let Some(topic) = self.transactions_topic(ACTION, false).await? else { return Ok(Vec::new()) };
         let list = |index| async move {
-            let (mut all, mut after) = (Vec::new(), None);
+            let mut all = Vec::new();
+            let mut after = None;
             loop {
                 let operation = TransactionOperation::List { after, unfinished_only };
                 match self.coordinate_transaction(PartitionId { topic, index }, ACTION, operation).await? {

@@ -68,7 +68,8 @@ impl TransactionalProducerBuilder {
         let Self { client, id, timeout, settings } = self;
         settings.check()?;
         let id = parse_id(&id)?;
-        let (min, max) = (Duration::from_millis(1), *TRANSACTION_TIMEOUT_MAX_BOUNDS.end());
+        let min = Duration::from_millis(1);
+        let max = *TRANSACTION_TIMEOUT_MAX_BOUNDS.end();
         if !(min..=max).contains(&timeout) {
             let message = format!("the transaction timeout is {timeout:?}, but must be between {min:?} and {max:?}");
             return Err(Error::InvalidArgument(message));

@@ -72,7 +72,8 @@ pub(super) async fn commit(ending: Arc<Ending>, written: Vec<Written>) -> Result
         Ok(Outcome::Ended { rejection: Some(error), .. }) => Err(TransactionError::Aborted(error.clone().into())),
         Ok(Outcome::Fenced(error)) => Err(TransactionError::Fenced(error.clone())),
         Err(error) => {
-            let (ending, cause) = (Arc::clone(&ending), Box::new(error.without_effects()));
+            let ending = Arc::clone(&ending);
+            let cause = Box::new(error.without_effects());
             Err(TransactionError::Unknown(UnknownCommit { ending, written, cause }))
         }
     }

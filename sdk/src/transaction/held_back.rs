@@ -22,7 +22,8 @@ impl Client {
         let id = |index| PartitionId { topic: topic.id, index };
         let asked = stream::iter(partitions.to_vec()).map(|index| self.transactions_of(id(index)));
         let all: Vec<_> = asked.buffered(OFFSETS_IN_FLIGHT_MAX).try_collect().await?;
-        let (began, mut backoff) = (Instant::now(), Backoff::default());
+        let began = Instant::now();
+        let mut backoff = Backoff::default();
         for (&partition, ends) in partitions.iter().zip(all) {
             let Some(end) = self.held_back_end(topic, partition, ends).await? else { continue };
             loop {
@@ -55,7 +56,8 @@ impl Client {
         partition: PartitionIndex,
         ends: PartitionTransactions,
     ) -> Result<Option<u64>, Error> {
-        let (mut offset, mut end) = (ends.last_stable_offset, None);
+        let mut offset = ends.last_stable_offset;
+        let mut end = None;
         while offset < ends.end_offset {
             let raw = self.read_raw_isolated(topic, partition, offset, READ_BYTES, Isolation::Uncommitted).await?.raw;
             for batch in split_batches(raw.batches).flatten().filter_map(|batch| BatchHeader::parse(&batch).ok()) {

@@ -114,15 +114,14 @@ impl TestNode {
     /// Creates a node with an empty disk.
     #[must_use]
     pub fn new(number: u64, links: Arc<Links>) -> Self {
-        let (disk, store, clock, archive, build) = Default::default();
         Self {
             number,
             links,
-            disk,
-            store,
-            clock,
-            archive,
-            build,
+            disk: Default::default(),
+            store: Default::default(),
+            clock: Default::default(),
+            archive: Default::default(),
+            build: Default::default(),
             journal_region_bytes: JOURNAL_REGION_BYTES,
             extended: ExtendedConfig::default(),
             running: None,
@@ -138,7 +137,8 @@ impl TestNode {
         let mut builder = runtime_builder(config.worker_threads.or(Some(THREADS)));
         let name = format!("quorate-node-{}", self.number);
         let runtime = process.enter(|| builder.thread_name(&name).build())?;
-        let (interface, store) = (Interface::new(self.number, Arc::clone(&self.links)), self.store.mount());
+        let interface = Interface::new(self.number, Arc::clone(&self.links));
+        let store = self.store.mount();
         let seams = Seams {
             vfs: self.disk.vfs(),
             store: OpenStore::new(move |_| Ok(Arc::clone(&store))),
@@ -148,8 +148,10 @@ impl TestNode {
             build: self.build,
             journal_region_bytes: self.journal_region_bytes,
         };
-        let (stop, (report, phase)) = (Arc::new(Notify::new()), watch::channel(Phase::Starting));
-        let (stopped, own_interface) = (Arc::clone(&stop), interface.clone());
+        let stop = Arc::new(Notify::new());
+        let (report, phase) = watch::channel(Phase::Starting);
+        let stopped = Arc::clone(&stop);
+        let own_interface = interface.clone();
         let config = (config, self.extended.clone());
         runtime.spawn(async move {
             let ended = serve(config, seams, &stopped, &report).await;

@@ -33,7 +33,8 @@ impl Credentials {
     /// addresses.
     #[must_use]
     pub fn servers(&self, addresses: &str) -> String {
-        let (name, secret) = (encoded(&self.login.to_string()), encoded(self.secret.expose()));
+        let name = encoded(&self.login.to_string());
+        let secret = encoded(self.secret.expose());
         format!("quorate://{name}:{secret}@{addresses}?ca={}", self.authority)
     }
 }

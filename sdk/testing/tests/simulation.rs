@@ -23,7 +23,8 @@ fn why_unusable(simulation: Simulation) -> String {
 #[test]
 fn a_producer_that_retries_delivers_each_record_once_under_all_faults() -> Result<(), Failure> {
     Simulation::new().seeds(1..=2).faults_for(Duration::from_secs(60)).run(async |cluster| {
-        let (client, topic) = (cluster.client().await?, TopicName::parse("orders")?);
+        let client = cluster.client().await?;
+        let topic = TopicName::parse("orders")?;
         client.create_topic(&topic, TopicConfig::default()).await?;
         let producer = client.producer(&topic).delivery_timeout(Duration::from_secs(120)).build().await?;
         let send = async {

@@ -183,7 +183,8 @@ impl FakeCluster {
             return;
         }
         let hang_up = Arc::new(Notify::new());
-        let (cluster, parked) = (self.clone(), self.new_parked(id));
+        let cluster = self.clone();
+        let parked = self.new_parked(id);
         let node = Node { cluster, id, hang_up: Arc::clone(&hang_up), parked };
         // Handlers run in the order of their requests: they are spawned in it, and tests have one thread.
         let requests = BaseChannel::with_defaults(MessageTransport::new(stream, 16 << 20))
@@ -295,7 +296,8 @@ impl QuorateApi for Node {
         state.min_metadata_indexes.push(request.min_metadata_index);
         if request.selector == TopicSelector::Id(groups::TOPIC) {
             let topic = state.with_leaders(groups::topic());
-            let (metadata_index, nodes) = (state.metadata_index, state.node_infos());
+            let metadata_index = state.metadata_index;
+            let nodes = state.node_infos();
             return Ok(TopicsResponse { metadata_index, nodes, topics: vec![topic] });
         }
         let behind = std::mem::replace(&mut state.looks_behind, 0);

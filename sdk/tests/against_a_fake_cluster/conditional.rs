@@ -41,8 +41,10 @@ async fn a_batch_is_appended_where_it_is_expected_and_nowhere_else() {
 #[tokio::test]
 async fn of_two_writers_that_expect_the_same_end_one_succeeds() {
     let cluster = FakeCluster::start(3, 1).await;
-    let (first, second) = (producer(&cluster, Duration::ZERO).await, producer(&cluster, Duration::ZERO).await);
-    let (a, b) = (records(&["first"]), records(&["second"]));
+    let first = producer(&cluster, Duration::ZERO).await;
+    let second = producer(&cluster, Duration::ZERO).await;
+    let a = records(&["first"]);
+    let b = records(&["second"]);
     for end in 0..10 {
         let outcomes = tokio::join!(first.send_batch_at(0, end, &a), second.send_batch_at(0, end, &b));
         assert_ne!(outcomes.0.is_ok(), outcomes.1.is_ok(), "{outcomes:?}");

@@ -43,7 +43,8 @@ impl State {
         if self.fetches_refused.contains(&node) {
             return Err(ApiError::new(ErrorCode::NotReady, "this replica catches up"));
         }
-        let (back, known) = (self.fetch_back, self.follower_ends.get(&node).copied());
+        let back = self.fetch_back;
+        let known = self.follower_ends.get(&node).copied();
         let any = request.serve_from == ServeFrom::AnyReplica;
         let leader = if any { self.leader.unwrap_or_default() } else { node };
         let partition = self.led_by(leader, request.topic, request.partition)?;
@@ -119,10 +120,12 @@ pub(crate) async fn fetch_any(
 
 /// Ends the fetches that have records, or that a fetch of their own must explain.
 fn end_some(state: &mut State, node: NodeId, parked: &mut Vec<ParkedFetch>) -> FetchAnyResponse {
-    let (mut response, mut batches) = (FetchAnyResponse::default(), Vec::new());
+    let mut response = FetchAnyResponse::default();
+    let mut batches = Vec::new();
     parked.retain(|fetch| {
         let &ParkedFetch { topic, partition, offset, max_bytes, serve_from, .. } = fetch;
-        let (min_bytes, max_wait) = (1, std::time::Duration::ZERO);
+        let min_bytes = 1;
+        let max_wait = std::time::Duration::ZERO;
         let request = FetchRequest { topic, partition, offset, max_bytes, min_bytes, max_wait, serve_from };
         let found = state.answer(node, &request);
         if found.as_ref().is_ok_and(|found| found.high_watermark == offset) {
@@ -130,7 +133,8 @@ fn end_some(state: &mut State, node: NodeId, parked: &mut Vec<ParkedFetch>) -> F
         }
         let mut ended = FetchAnyResponse::without_batches([*fetch]).answers;
         if let (Ok(found), None) = (found, state.compacted(&request)) {
-            (ended[0].size, ended[0].high_watermark) = (found.batches.len() as u32, found.high_watermark);
+            ended[0].size = found.batches.len() as u32;
+            ended[0].high_watermark = found.high_watermark;
             batches.push(found.batches.into_bytes());
         }
         response.answers.append(&mut ended);

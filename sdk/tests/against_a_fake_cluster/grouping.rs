@@ -147,7 +147,8 @@ async fn a_member_that_is_closed_may_write_its_results_before_their_records_are_
     let cluster = Arc::new(FakeCluster::start(1, 1).await);
     let client = cluster.client().await;
     fill(&client, 1, 2).await;
-    let (told, seen) = (Arc::clone(&cluster), Arc::new(Mutex::new(None)));
+    let told = Arc::clone(&cluster);
+    let seen = Arc::new(Mutex::new(None));
     let commits = Arc::clone(&seen);
     let builder =
         client.group_consumer(&billing(), [orders()]).commit_mode(CommitMode::Interval(Duration::from_secs(60)));
@@ -186,7 +187,8 @@ async fn a_member_that_has_joined_again_does_not_report_the_epoch_of_its_former_
     fill(&client, 1, 1).await;
     let mut member = member(&client, CommitMode::Manual).await;
     poll_until(&mut member, 1).await;
-    let (former, epoch) = (member.member().unwrap(), member.epoch().unwrap());
+    let former = member.member().unwrap();
+    let epoch = member.epoch().unwrap();
     cluster.expel(&billing(), former);
     // The heartbeat task joins again without a poll.
     let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
@@ -350,7 +352,8 @@ async fn a_member_may_seek_also_when_the_poll_that_took_partitions_up_was_droppe
     let cluster = FakeCluster::start(1, 2).await;
     let client = cluster.client().await;
     let mode = CommitMode::Interval(Duration::MAX);
-    let (mut other, mut one) = (member(&client, mode).await, member(&client, mode).await);
+    let mut other = member(&client, mode).await;
+    let mut one = member(&client, mode).await;
     while other.assignment().len() != 1 || one.assignment().len() != 1 {
         assert!(other.poll(WAIT).await.unwrap().is_empty());
         assert!(one.poll(WAIT).await.unwrap().is_empty());

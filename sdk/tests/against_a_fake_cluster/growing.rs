@@ -58,7 +58,8 @@ async fn read(consumer: &mut Consumer, count: usize) -> BTreeSet<(u32, u64)> {
 }
 
 async fn read_as_member(member: &mut GroupConsumer, count: usize) -> BTreeSet<(u32, u64)> {
-    let (began, mut read) = (Instant::now(), BTreeSet::new());
+    let began = Instant::now();
+    let mut read = BTreeSet::new();
     while read.len() < count {
         assert!(began.elapsed() < 2 * SOON, "only {read:?} came");
         let records = member.poll(Duration::from_millis(100)).await.unwrap();

@@ -56,7 +56,8 @@ impl Partition {
     ) -> Result<Appended, ErrorCode> {
         let header = validate(batch, &LIMITS).map_err(|_| ErrorCode::CorruptBatch)?;
         let base_offset = self.end_offset();
-        let (id, sequence) = (header.producer_id, header.base_sequence);
+        let id = header.producer_id;
+        let sequence = header.base_sequence;
         let records = (header.producer_epoch, sequence);
         if is_key(id) {
             match self.keys.get(&id) {
@@ -110,7 +111,8 @@ impl Partition {
         let kept = self.batches.iter().filter(|batch| next_offset(batch) <= end).count();
         self.batches.truncate(kept);
         self.times.truncate(kept);
-        (self.end, self.recovered) = (end, self.recovered + 1);
+        self.end = end;
+        self.recovered += 1;
         self.producers.clear();
     }
 

@@ -187,7 +187,8 @@ async fn a_load_fails_if_its_last_batch_exceeds_the_memory_limit() {
 async fn a_slow_stream_of_changes_ends_with_an_error_and_others_continue() {
     let (_cluster, client) = start(1).await;
     let table = client.table(&orders()).changes_bytes_max(1).await.unwrap();
-    let (slow, mut fast) = (table.changes(), table.changes());
+    let slow = table.changes();
+    let mut fast = table.changes();
     for word in ["a=1", "b=1", "c=1"] {
         write(&client, word).await;
         table.sync().await.unwrap();

@@ -85,7 +85,8 @@ async fn a_consumer_from_the_first_record_knows_its_position_when_all_records_ar
 async fn a_consumer_that_is_to_stop_ends_also_when_all_records_are_gone_before_it_reads_them() {
     let (_cluster, client, _producer) = filled(10, 2).await;
     let replay = || client.consumer(&orders()).until(Position::Last).build();
-    let (mut polled, mut streamed) = (replay().await.unwrap(), replay().await.unwrap());
+    let mut polled = replay().await.unwrap();
+    let mut streamed = replay().await.unwrap();
     client.trim(&orders(), 0, 10).await.unwrap();
     let begun = Instant::now();
     assert_eq!((polled.poll(SOON).await, polled.is_done()), (Ok(Vec::new()), true));

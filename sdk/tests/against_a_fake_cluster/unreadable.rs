@@ -53,7 +53,8 @@ async fn a_group_commits_the_unreadable_records_that_it_skips() {
     let group = Name::parse("billing").unwrap();
     let builder = client.group_consumer(&group, [orders()]).commit_mode(CommitMode::Manual);
     let mut member = builder.build().await.unwrap();
-    let (mut offsets, mut skipped) = (Vec::new(), Vec::new());
+    let mut offsets = Vec::new();
+    let mut skipped = Vec::new();
     while skipped.len() < 2 {
         match member.poll(SOON).await {
             Ok(records) => offsets.extend(records.iter().map(|record| record.offset)),

@@ -209,7 +209,8 @@ impl Trouble {
                 "quorate topic describe TOPIC".to_owned(),
             ),
         };
-        let (what, last_resort) = (problem.to_string(), LastResort::new(info, problem));
+        let what = problem.to_string();
+        let last_resort = LastResort::new(info, problem);
         Self { what, meanwhile: Some(meanwhile), remedy: Some(remedy.to_owned()), command: Some(command), last_resort }
     }
 }
@@ -237,7 +238,8 @@ impl LastResort {
 }
 
 fn summary(info: &ClusterInfo, problems: &[Problem], conditions: &[ConditionView]) -> String {
-    let (all, leaderless) = (info.partition_count, info.leaderless_partition_count);
+    let all = info.partition_count;
+    let leaderless = info.leaderless_partition_count;
     let writable = match all {
         // There may be partitions that are not visible to the user.
         0 => None,

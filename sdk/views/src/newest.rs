@@ -65,7 +65,8 @@ pub async fn newest_records<E, F: Future<Output = Result<(Stamps, u64), E>>>(
     if is_all || !(has_gaps || may_have_transactions(client).await) {
         return without_gaps().await;
     }
-    let (mut tails, mut allowed) = (BTreeMap::new(), counted_max);
+    let mut tails = BTreeMap::new();
+    let mut allowed = counted_max;
     // Together, concurrent reads stay within the limit.
     for some in retained.chunks(PARTITIONS_READ_MAX.min((counted_max / count.max(1)).max(1) as usize)) {
         let reads = some.iter().map(|(partition, offsets)| tail(*partition, offsets.clone(), count.min(allowed + 1)));
@@ -119,22 +120,28 @@ pub async fn last_records<E, F: Future<Output = Result<(Stamps, u64), E>>>(
     read: impl Fn(Range<u64>) -> F,
 ) -> Result<Stamps, E> {
     // The known records before and after `left`.
-    let (mut earlier, mut later, mut step) = (Stamps::new(), Stamps::new(), count);
+    let mut earlier = Stamps::new();
+    let mut later = Stamps::new();
+    let mut step = count;
     while (later.len() as u64) < count && !left.is_empty() {
         let width = left.end - left.start;
         let back = if earlier.is_empty() { step } else { count.max(width / 2) };
         let from = left.end - back.min(width);
-        let (mut found, mut next) = (Stamps::new(), from);
+        let mut found = Stamps::new();
+        let mut next = from;
         while next < left.end && (found.len() as u64) < count {
             let (mut more, after) = read(next..left.end).await?;
             found.append(&mut more);
             next = after;
         }
         if next < left.end {
-            (earlier, left.start) = (found, next);
+            earlier = found;
+            left.start = next;
         } else {
             found.append(&mut later);
-            (later, left.end, step) = (found, from, step.saturating_mul(GROWTH));
+            later = found;
+            left.end = from;
+            step = step.saturating_mul(GROWTH);
         }
     }
     earlier.append(&mut later);

@@ -219,7 +219,8 @@ impl<'de> Deserialize<'de> for OneHeader<'de> {
             }
 
             fn visit_map<M: MapAccess<'de>>(self, mut object: M) -> Result<OneHeader<'de>, M::Error> {
-                let (mut key, mut value) = (None, None);
+                let mut key = None;
+                let mut value = None;
                 while let Some(Text(name)) = object.next_key()? {
                     match &*name {
                         "key" => key = Some(object.next_value::<Text<'de>>()?.0),

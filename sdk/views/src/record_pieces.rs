@@ -35,7 +35,9 @@ impl<'a> RecordView<'a> {
     /// Returns the same text as serialization does, in pieces of about `piece_bytes`. A piece may exceed that by 18 KiB.
     #[must_use]
     pub fn json_pieces(self, piece_bytes: usize) -> Box<dyn Iterator<Item = String> + Send + 'a> {
-        let (mut piece, mut tokens, mut rest) = (self.head(), self.tokens(), None);
+        let mut piece = self.head();
+        let mut tokens = self.tokens();
+        let mut rest = None;
         Box::new(from_fn(move || {
             while piece.len() < piece_bytes
                 && let Some(token) = rest.take().or_else(|| tokens.next())
@@ -47,7 +49,8 @@ impl<'a> RecordView<'a> {
     }
 
     fn head(&self) -> String {
-        let (Self { partition, offset, record, .. }, topic) = (self, serde_json::Value::from(self.topic));
+        let Self { partition, offset, record, .. } = self;
+        let topic = serde_json::Value::from(self.topic);
         format!(r#"{{"topic":{topic},"partition":{partition},"offset":{offset},"timestamp_ms":{}"#, record.timestamp_ms)
     }
 

@@ -74,7 +74,8 @@ impl ReplicaView {
 
 impl ReplicaState {
     fn of(partition: &PartitionInfo, replica: &ReplicaInfo) -> Self {
-        let (end, high_watermark) = (replica.log_end_offset, partition.high_watermark);
+        let end = replica.log_end_offset;
+        let high_watermark = partition.high_watermark;
         match replica.role {
             ReplicaRole::Failed => return Self::Failed,
             ReplicaRole::Unknown => return Self::Unknown,
@@ -84,7 +85,8 @@ impl ReplicaState {
         // Measured from the leader's log start: a new replica's own log may begin anywhere.
         let leader = partition.replicas.iter().find(|replica| replica.role == ReplicaRole::Leader);
         let start = leader.unwrap_or(replica).log_start_offset;
-        let (held, wanted) = (end.saturating_sub(start), high_watermark.saturating_sub(start).max(1));
+        let held = end.saturating_sub(start);
+        let wanted = high_watermark.saturating_sub(start).max(1);
         // Below 100, because the replica's end is below the high watermark.
         let percent = u128::from(held) * 100 / u128::from(wanted);
         Self::CatchingUp { caught_up_percent: percent.min(99) as u8 }
@@ -109,7 +111,8 @@ mod tests {
     use super::*;
 
     fn replica(role: ReplicaRole, log_start_offset: u64, log_end_offset: u64) -> ReplicaInfo {
-        let (id, node) = (ReplicaId(1), NodeId(1));
+        let id = ReplicaId(1);
+        let node = NodeId(1);
         ReplicaInfo { id, node, role, log_start_offset, log_end_offset, log_bytes: 7, detail: None }
     }
 

@@ -59,7 +59,8 @@ pub async fn plan_reset<E, F: Future<Output = Result<u64, E>>>(
                 find(OffsetQuery::AtTime { ms: milliseconds(time).try_into().unwrap_or(i64::MAX) }).await?
             }
             Position::Offset(offset) => {
-                let (first, end) = (find(OffsetQuery::First).await?, find(OffsetQuery::Last).await?);
+                let first = find(OffsetQuery::First).await?;
+                let end = find(OffsetQuery::Last).await?;
                 if !(first..=end).contains(&offset) {
                     return Err(ResetError::OutOfRange { partition, offset, first, end });
                 }

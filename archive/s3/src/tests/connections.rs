@@ -44,7 +44,8 @@ async fn a_stalled_upload_times_out_and_is_not_sent_later() {
 
 #[tokio::test]
 async fn slow_transfers_outlast_the_timeout() {
-    let (source, target) = (Mock::new().await, Mock::new().await);
+    let source = Mock::new().await;
+    let target = Mock::new().await;
     let send = async {
         let mut stream = source.request().await.0;
         stream.write_all(head(200, 64).as_bytes()).await.unwrap();
@@ -54,7 +55,8 @@ async fn slow_transfers_outlast_the_timeout() {
         }
     };
     let receive = async {
-        let (mut stream, mut part) = (target.request().await.0, vec![0; CHUNK_BYTES / 64]);
+        let mut stream = target.request().await.0;
+        let mut part = vec![0; CHUNK_BYTES / 64];
         // The last parts wait in socket buffers, where the client sees no progress.
         for index in 0..64 {
             sleep(if index < 24 { SHORT * 3 } else { Duration::ZERO }).await;
@@ -62,8 +64,10 @@ async fn slow_transfers_outlast_the_timeout() {
         }
         stream.write_all(head(200, 0).as_bytes()).await.unwrap();
     };
-    let (source, target) = (source.bucket(SHORT * 50), target.bucket(SHORT * 30));
-    let (get, put) = (source.get("a".into(), None), target.put("a".into(), vec![0; CHUNK_BYTES].into()));
+    let source = source.bucket(SHORT * 50);
+    let target = target.bucket(SHORT * 30);
+    let get = source.get("a".into(), None);
+    let put = target.put("a".into(), vec![0; CHUNK_BYTES].into());
     let (read, written, ..) = join!(get, put, send, receive);
     assert_eq!(read.unwrap().unwrap().len(), 64);
     written.unwrap();
@@ -86,7 +90,8 @@ async fn broken_and_refused_connections_are_distinguished() {
 
 #[tokio::test]
 async fn tls_1_2_is_offered_and_only_an_interrupted_handshake_is_retryable() {
-    let (mock, ca_file) = (Mock::new().await, tempfile::NamedTempFile::new().unwrap());
+    let mock = Mock::new().await;
+    let ca_file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&ca_file, include_str!("ca.pem")).unwrap();
     let bucket = mock::bucket(&ArchiveConfig { ca_file: Some(ca_file.path().into()), ..mock.config("https") }, NEVER);
     for (sent, kind) in [("", ConnectionReset), (&head(400, 0), Other)] {

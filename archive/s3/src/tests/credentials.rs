@@ -33,7 +33,8 @@ impl HttpService for Denying {
 }
 
 async fn attempt(credentials: Option<&str>, variables: &[(&str, &str)]) -> (io::Error, Vec<(String, String)>) {
-    let (connector, endpoint) = (Denying::default(), Some("https://store.example".to_owned()));
+    let connector = Denying::default();
+    let endpoint = Some("https://store.example".to_owned());
     let config = ArchiveConfig { endpoint, credentials: credentials.map(str::to_owned), ..ArchiveConfig::default() };
     let variable =
         |name: &str| variables.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());

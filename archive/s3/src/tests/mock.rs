@@ -45,7 +45,8 @@ impl Mock {
 
     /// Accepts a connection, and reads the head of its request.
     pub(super) async fn request(&self) -> (BufReader<TcpStream>, String) {
-        let (mut stream, mut head) = (self.accept().await, String::new());
+        let mut stream = self.accept().await;
+        let mut head = String::new();
         while stream.read_line(&mut head).await.unwrap() > 2 {}
         (stream, head)
     }

@@ -58,7 +58,8 @@ async fn each_operation_makes_one_attempt_and_classifies_its_error() {
 #[tokio::test]
 async fn a_missing_object_or_range_is_not_an_error() {
     let mock = Mock::new().await;
-    let (bucket, missing) = (mock.bucket(NEVER), error("NoSuchKey"));
+    let bucket = mock.bucket(NEVER);
+    let missing = error("NoSuchKey");
     assert_eq!(join!(bucket.get("a".into(), None), mock.respond(404, &missing)).0.unwrap(), None);
     assert_eq!(join!(bucket.get("a".into(), Some(5..9)), mock.respond(416, "")).0.unwrap().unwrap(), "");
     join!(bucket.delete("a".into()), mock.respond(404, &missing)).0.unwrap();
@@ -66,7 +67,8 @@ async fn a_missing_object_or_range_is_not_an_error() {
 
 #[tokio::test]
 async fn a_missing_role_is_not_a_missing_object() {
-    let (mock, token) = (Mock::new().await, tempfile::NamedTempFile::new().unwrap());
+    let mock = Mock::new().await;
+    let token = tempfile::NamedTempFile::new().unwrap();
     let config = ArchiveConfig { credentials: Some("instance".to_owned()), ..mock.config("http") };
     let bucket = Bucket::with(&config, "s3://logs", Client::new(None, NEVER), |name| match name {
         "AWS_CONTAINER_CREDENTIALS_FULL_URI" | "AWS_EC2_METADATA_SERVICE_ENDPOINT" => config.endpoint.clone(),

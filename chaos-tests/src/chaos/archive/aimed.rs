@@ -27,7 +27,8 @@ impl Backup<'_> {
     /// Returns the numbers of the nodes with the replicas of a topic, the leader first.
     async fn nodes_of(&self, cluster: &ChaosCluster, name: &str) -> Result<Vec<u64>, String> {
         let info = self.clients.client.topic(&topic(name)?).await.map_err(text)?;
-        let (partition, running) = (info.partitions.first().ok_or("no partition")?, cluster.running());
+        let partition = info.partitions.first().ok_or("no partition")?;
+        let running = cluster.running();
         let mut nodes: Vec<_> = partition.replicas.iter().map(|replica| replica.node).collect();
         nodes.sort_by_key(|node| Some(*node) != partition.leader);
         Ok(nodes.iter().map(|node| node.0).filter(|number| running.contains(number)).collect())
@@ -85,7 +86,8 @@ impl Backup<'_> {
 
     /// Writes a partial point while the store has only the first chunk of a partition that compaction has rewritten.
     pub(super) async fn point_during_a_new_copy(&mut self, archive: &Archive) -> Result<Option<String>, String> {
-        let (client, compacted) = (&self.clients.client, topic_name(COMPACTED)?);
+        let client = &self.clients.client;
+        let compacted = topic_name(COMPACTED)?;
         self.store.put(FAULT.to_owned(), DOWN.into()).await.map_err(text)?;
         // More than a chunk, with keys and numbers that the writer has not used.
         for number in (1 << 30..).take(8) {

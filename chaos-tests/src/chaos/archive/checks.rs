@@ -35,7 +35,8 @@ pub(super) struct Contents {
 }
 
 async fn read(client: &Client, name: &TopicName, isolation: Isolation) -> Result<Records, String> {
-    let (mut records, mut last_error) = (Records::new(), String::new());
+    let mut records = Records::new();
+    let mut last_error = String::new();
     let all = async {
         let mut consumer = client.consumer(name).from(Position::First).isolation(isolation).build().await?;
         let ends = consumer.end_offsets().await?;
@@ -63,7 +64,9 @@ fn table(records: &Records) -> BTreeMap<&Option<Bytes>, &Option<Bytes>> {
 
 impl Contents {
     pub(super) async fn of(client: &Client, names: &[TopicName]) -> Result<Self, String> {
-        let (mut topics, mut starts, plain) = (BTreeMap::new(), BTreeMap::new(), topic(PLAIN)?);
+        let mut topics = BTreeMap::new();
+        let mut starts = BTreeMap::new();
+        let plain = topic(PLAIN)?;
         for name in names {
             let isolation = if *name == topic_name(LEDGER)? { Isolation::Committed } else { Isolation::Uncommitted };
             topics.insert(name.clone(), read(client, name, isolation).await?);
@@ -133,7 +136,8 @@ impl Contents {
 
     /// Checks the compacted topic against the `writes` up to the ends of its partitions, and reads of keys against a scan.
     pub(super) async fn check_keys(&self, client: &Client, writes: &[(u32, Option<u64>, Keyed)]) -> Result<(), String> {
-        let (compacted, events) = (topic_name(COMPACTED)?, topic_name(EVENTS)?);
+        let compacted = topic_name(COMPACTED)?;
+        let events = topic_name(EVENTS)?;
         if let Some(records) = self.topics.get(&compacted) {
             let consumer = client.consumer(&compacted).build().await.map_err(text)?;
             let ends = consumer.end_offsets().await.map_err(text)?;
@@ -187,7 +191,8 @@ impl Contents {
 
     /// Checks that each partition is a prefix of the original, or equal to it, as far as both still have it.
     pub(super) fn check_against(&self, original: &Self, is_equal: bool) -> Result<(), String> {
-        let (compacted, ledger) = (topic_name(COMPACTED)?, topic_name(LEDGER)?);
+        let compacted = topic_name(COMPACTED)?;
+        let ledger = topic_name(LEDGER)?;
         for (name, restored) in &self.topics {
             let start = |partition: u32| {
                 [self, original]
@@ -200,8 +205,8 @@ impl Contents {
                 let kept = records.iter().filter(|((partition, offset), _)| start(*partition) <= Some(*offset));
                 kept.map(|(at, record)| (*at, record.clone())).collect()
             };
-            let (restored, original) =
-                (retained(restored), original.topics.get(name).map(retained).unwrap_or_default());
+            let restored = retained(restored);
+            let original = original.topics.get(name).map(retained).unwrap_or_default();
             // It no longer has the records of earlier points, for which there is `check_keys`.
             if *name == compacted {
                 if is_equal && table(&restored) != table(&original) {

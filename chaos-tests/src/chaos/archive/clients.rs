@@ -58,7 +58,8 @@ impl Clients {
     pub(super) fn start(&self, pause: Duration, seed: u64) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         for kind in 0..4 {
-            let (clients, mut random) = (self.clone(), SplitMix64::stream(seed, kind));
+            let clients = self.clone();
+            let mut random = SplitMix64::stream(seed, kind);
             tasks.spawn(async move {
                 loop {
                     let (_ignored, pauses) = match kind {
@@ -92,7 +93,8 @@ impl Clients {
     async fn transact(&self, random: &mut SplitMix64, pause: Duration) -> Result<(), String> {
         let mut producer = self.client.transactional("backup").build().await.map_err(text)?;
         loop {
-            let (mut transaction, is_aborted) = (producer.begin(), random.chance(1, 3));
+            let mut transaction = producer.begin();
+            let is_aborted = random.chance(1, 3);
             let record = self.record(if is_aborted { ABORTED } else { "committed" });
             for name in [TIERED, MIRROR] {
                 transaction.send(&topic(name)?, record.clone()).await.map_err(text)?;

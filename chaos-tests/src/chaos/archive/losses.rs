@@ -17,7 +17,8 @@ pub(super) async fn check(archive: &Archive, point: PointName) -> Result<(), Str
 impl Backup<'_> {
     /// Deletes a pack, and a chunk of some partitions whose records are all on the disks.
     pub(super) async fn lose_objects(&mut self, archive: &Archive) -> Result<(), String> {
-        let (client, mut tiered) = (&self.clients.client, Vec::new());
+        let client = &self.clients.client;
+        let mut tiered = Vec::new();
         for topic in client.topics().await.map_err(text)? {
             tiered.extend(
                 client.topic_options(&topic).await.map_err(text)?.is_tiered().then(|| format!("/{:016x}-", topic.id.0)),

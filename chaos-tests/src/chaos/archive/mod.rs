@@ -122,8 +122,8 @@ impl<'a> Backup<'a> {
         if !options.has_archive {
             return Ok(None);
         }
-        let (client, mut random) =
-            (connect(&cluster.servers(), 5 * SECOND).await?, SplitMix64::stream(options.seed, STREAM));
+        let client = connect(&cluster.servers(), 5 * SECOND).await?;
+        let mut random = SplitMix64::stream(options.seed, STREAM);
         let keep = if random.chance(1, 2) { 10 * SECOND } else { LONG_KEEP };
         client.archive(ArchiveRequest::Enable { interval: SECOND, keep }).await.map_err(text)?;
         let tiered = TopicOptionChanges::new().tiered(None, Some(1)).set("segment.ms", 1_500);
@@ -141,13 +141,16 @@ impl<'a> Backup<'a> {
             let options = if name == TIERED { tiered.clone() } else { TopicOptionChanges::new() };
             client.create_topic_with_options(&topic(name)?, config, options).await.map_err(text)?;
         }
-        let (url, clients) = (url(options, results).map_err(text)?, Clients { client, seen: Arc::default() });
+        let url = url(options, results).map_err(text)?;
+        let clients = Clients { client, seen: Arc::default() };
         let first_point = clients.point(WITHIN).await?;
-        let (store, mut tasks) =
-            (store::intact(&url, options.simulated.is_some()), clients.start(SECOND / 5, options.seed));
+        let store = store::intact(&url, options.simulated.is_some());
+        let mut tasks = clients.start(SECOND / 5, options.seed);
         let (faults, is_corrupt): (Arc<AtomicU64>, Arc<AtomicBool>) = Default::default();
-        let (faulty, count, corrupt, mut plan) =
-            (store.clone(), faults.clone(), is_corrupt.clone(), SplitMix64::new(random.below(u64::MAX)));
+        let faulty = store.clone();
+        let count = faults.clone();
+        let corrupt = is_corrupt.clone();
+        let mut plan = SplitMix64::new(random.below(u64::MAX));
         tasks.spawn(async move {
             loop {
                 sleep(Duration::from_millis(plan.below(4_000))).await;
@@ -158,7 +161,8 @@ impl<'a> Backup<'a> {
                 drop(faulty.delete(FAULT.to_owned()).await);
             }
         });
-        let (results, counts) = (results.to_owned(), ArchiveCounts::default());
+        let results = results.to_owned();
+        let counts = ArchiveCounts::default();
         Ok(Some(Self {
             options,
             defects,
@@ -197,9 +201,11 @@ impl<'a> Backup<'a> {
     }
 
     async fn drill(&mut self, cluster: &mut ChaosCluster) -> Result<(), String> {
-        let (client, is_corrupt) = (connect(&cluster.servers(), WITHIN).await?, self.is_corrupt.load(Relaxed));
+        let client = connect(&cluster.servers(), WITHIN).await?;
+        let is_corrupt = self.is_corrupt.load(Relaxed);
         self.clients.client = client.clone();
-        let (archive, loses) = (self.archive(&self.url).await?, self.random.chance(1, 3));
+        let archive = self.archive(&self.url).await?;
+        let loses = self.random.chance(1, 3);
         if loses {
             self.lose_objects(&archive).await?;
         }
@@ -219,7 +225,8 @@ impl<'a> Backup<'a> {
         client.transactional("backup").build().await.map_err(text)?;
         self.clients.append_and_commit().await?;
         let requested_at = Instant::now();
-        let (newest, names) = (self.clients.point(WITHIN).await?, self.topics()?);
+        let newest = self.clients.point(WITHIN).await?;
+        let names = self.topics()?;
         let original = Contents::of(&client, &names).await?;
         {
             let seen = self.clients.seen();
@@ -332,8 +339,8 @@ impl<'a> Backup<'a> {
             if kind == Restore::Twin {
                 let enabled =
                     client.archive(ArchiveRequest::Enable { interval: SECOND, keep: LONG_KEEP }).await.map_err(text)?;
-                let (own, hash) =
-                    (self.archive(&enabled.location.unwrap_or_default()).await?, clients.point(WITHIN).await?);
+                let own = self.archive(&enabled.location.unwrap_or_default()).await?;
+                let hash = clients.point(WITHIN).await?;
                 wait_for_restores(&client, true).await?;
                 let twin = Contents::of(&client, &self.topics()?).await?;
                 Box::pin(self.restore(&own, (&hash, true), &twin, Restore::Again)).await?;

@@ -84,7 +84,8 @@ impl<'a> Operator<'a> {
 
     /// Delays links and syncs by random times below the limits, which widens races. All nodes stay healthy.
     pub(super) fn slow_down(&mut self, link_ms_max: u64, sync_ms_max: u64) -> Result<(), String> {
-        let (link_ms, sync_ms) = (self.random.below(link_ms_max), self.random.below(sync_ms_max));
+        let link_ms = self.random.below(link_ms_max);
+        let sync_ms = self.random.below(sync_ms_max);
         self.steps.push(format!("delayed links by {link_ms} ms and syncs by {sync_ms} ms"));
         // This includes the links of the node that joins next.
         let links = links_between(1..=self.cluster.nodes.len() as u64 + 1);

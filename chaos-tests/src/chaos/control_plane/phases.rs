@@ -61,11 +61,12 @@ impl ControlPlane<'_> {
         producers: &[u32],
         damaged: &BTreeSet<(u64, ReplicaId)>,
     ) -> Result<BTreeSet<u64>, String> {
-        let (mut victims, mut rejoined) = (BTreeSet::new(), BTreeSet::new());
+        let mut victims = BTreeSet::new();
+        let mut rejoined = BTreeSet::new();
         for fault in self.options.lasting.iter().take_while(|_| self.defects.is_empty()) {
             let mut operator = Operator::new(cluster, self.defects).await?;
-            (operator.recorder, operator.random) =
-                (Some(recorder), SplitMix64::stream(!self.options.seed, *fault as u64));
+            operator.recorder = Some(recorder);
+            operator.random = SplitMix64::stream(!self.options.seed, *fault as u64);
             operator.bad_disk = damaged.iter().map(|(node, _)| *node).find(|node| operator.members.contains(node));
             self.report(operator.wait_until_idle().await);
             let victim = operator.victim(&rejoined).await?;

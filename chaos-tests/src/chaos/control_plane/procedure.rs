@@ -30,7 +30,8 @@ impl Procedure {
     /// Returns the one or two procedures that a seed selects.
     #[must_use]
     pub fn of_seed(seed: u64) -> Vec<Self> {
-        let (mut random, all) = (SplitMix64::stream(seed, CHOICE_STREAM), Self::value_variants());
+        let mut random = SplitMix64::stream(seed, CHOICE_STREAM);
+        let all = Self::value_variants();
         let chosen: BTreeSet<Self> = (0..2).map(|_| all[random.below(all.len() as u64) as usize]).collect();
         chosen.into_iter().collect()
     }

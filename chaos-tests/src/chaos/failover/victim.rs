@@ -144,7 +144,8 @@ mod tests {
 
     fn led(counts: [u32; 3]) -> Led {
         let [first, second, third] = counts;
-        let (second, third) = (first + second, first + second + third);
+        let third = first + second + third;
+        let second = first + second;
         [(1, (0..first).collect()), (2, (first..second).collect()), (3, (second..third).collect())].into()
     }
 
@@ -154,7 +155,8 @@ mod tests {
 
     #[test]
     fn a_node_is_chosen_once_it_has_led_a_third_for_a_while() {
-        let (mut watched, began) = (Watched::new(0), Instant::now());
+        let mut watched = Watched::new(0);
+        let began = Instant::now();
         watched.note(led([90, 110, 100]), began);
         assert_eq!(chosen(&watched, began), None);
         watched.note(led([92, 108, 100]), began + STEADY / 2);

@@ -67,7 +67,9 @@ impl RecordId {
     fn parse(value: &[u8]) -> Option<Self> {
         let mut parts = value.splitn(4, |byte| *byte == b' ');
         let mut number = || std::str::from_utf8(parts.next()?).ok()?.parse::<u64>().ok();
-        let (partition, writer, number) = (number()?, number()?, number()?);
+        let partition = number()?;
+        let writer = number()?;
+        let number = number()?;
         Some(Self { partition: partition.try_into().ok()?, writer: writer.try_into().ok()?, number })
     }
 }

@@ -144,10 +144,12 @@ impl PacedLoad {
         for _ in 0..PACED {
             built.push(target.producer().await?);
         }
-        let (mut producers, began) = (JoinSet::new(), Instant::now());
+        let mut producers = JoinSet::new();
+        let began = Instant::now();
         for (at, producer) in (0..).zip(built) {
             let pace = Pace { began, rate, at, partitions: target.partitions };
-            let (stopped, ledger) = (stopped.clone(), Arc::clone(ledger));
+            let stopped = stopped.clone();
+            let ledger = Arc::clone(ledger);
             producers.spawn(async move {
                 let (sender, receiver) = mpsc::channel(DELIVERIES_MAX);
                 let ((), produced) =

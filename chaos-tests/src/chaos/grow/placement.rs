@@ -29,7 +29,8 @@ pub(super) fn replicas_by_node(nodes: &[NodeId], partitions: &[PartitionInfo]) -
 
 /// The moves between two placements of the same partitions.
 pub(super) fn moved(before: &[PartitionInfo], after: &[PartitionInfo]) -> Moved {
-    let (mut moved, mut senders) = (Moved::default(), BTreeSet::new());
+    let mut moved = Moved::default();
+    let mut senders = BTreeSet::new();
     for (before, after) in before.iter().zip(after) {
         let had = |node: NodeId| before.replicas.iter().any(|replica| replica.node == node);
         for replica in after.replicas.iter().filter(|replica| !had(replica.node)) {

@@ -58,7 +58,8 @@ impl Observer {
             by_term: BTreeMap::new(),
             changes: Vec::new(),
         };
-        let (recorder, defects) = (Arc::clone(recorder), Arc::clone(defects));
+        let recorder = Arc::clone(recorder);
+        let defects = Arc::clone(defects);
         let seen = Arc::new(Mutex::new(empty));
         // Like any later observation, the first can exceed the short timeout while the workload saturates the nodes.
         let (client, _) = eventually("the leaders are known", defects.heal_timeout(), async || {

@@ -137,7 +137,8 @@ pub fn aim(step: &Step, roles: &Roles) -> Result<Action, String> {
     let others: Vec<u64> = roles.members.iter().copied().filter(|node| *node != first).collect();
     let other = others.get((choice >> 8) as usize % others.len().max(1));
     let other = *other.ok_or("there is no other node")?;
-    let (out, back) = (links(&roles.members, &nodes, true), links(&roles.members, &nodes, false));
+    let out = links(&roles.members, &nodes, true);
+    let back = links(&roles.members, &nodes, false);
     let both = || {
         let mut both = [out.clone(), back.clone()].concat();
         both.sort_unstable();
@@ -158,7 +159,8 @@ pub fn aim(step: &Step, roles: &Roles) -> Result<Action, String> {
             let with = others.iter().copied().take((choice % minority_max.max(1)) as usize);
             let minority: Vec<u64> = nodes.iter().copied().chain(with).collect();
             let outside = |link: &Link| minority.contains(&link.from) != minority.contains(&link.to);
-            let (out, back) = (links(&roles.members, &minority, true), links(&roles.members, &minority, false));
+            let out = links(&roles.members, &minority, true);
+            let back = links(&roles.members, &minority, false);
             let cut: BTreeSet<Link> = out.into_iter().chain(back).filter(outside).collect();
             all(cut.into_iter().collect(), Rule::Drop)
         }
@@ -299,7 +301,8 @@ fn ring(members: &[u64], choice: u64) -> Vec<Link> {
     for end in (1..ring.len()).rev() {
         ring.swap(end, random.below(end as u64 + 1) as usize);
     }
-    let (count, reach) = (ring.len(), (ring.len() / 2).div_ceil(2));
+    let count = ring.len();
+    let reach = (ring.len() / 2).div_ceil(2);
     let place = |node: u64| ring.iter().position(|other| *other == node).unwrap_or_default();
     let far = |link: &Link| {
         let apart = place(link.from).abs_diff(place(link.to));

@@ -95,7 +95,9 @@ impl Chart {
             Shape::Lanes(bars) => self.draw_lanes(bars),
             Shape::Marks(marks) => (HEIGHT, self.draw_marks(marks)),
         };
-        let (title, axis, total) = (escape(&self.title), self.axis(height), height + AXIS);
+        let title = escape(&self.title);
+        let axis = self.axis(height);
+        let total = height + AXIS;
         format!(
             "<h2>{title}</h2><svg viewBox=\"0 0 {WIDTH} {total}\" role=img aria-label=\"{title}\">{axis}{drawn}</svg>"
         )
@@ -134,7 +136,8 @@ impl Chart {
         }
         for bar in bars {
             let at = lanes.binary_search(&bar.lane.as_str()).unwrap_or_default();
-            let (x, y) = (self.x(bar.from_ns), LANE * at as f64 + 2.0);
+            let x = self.x(bar.from_ns);
+            let y = LANE * at as f64 + 2.0;
             let width = (self.x(bar.to_ns) - x).max(BAR_MIN);
             let _ = write!(
                 drawn,
@@ -151,7 +154,8 @@ impl Chart {
         let greatest = marks.iter().map(|mark| mark.value).fold(1.0, f64::max);
         let mut drawn = label(greatest, 0.0);
         for mark in marks {
-            let (x, y) = (self.x(mark.at_ns), HEIGHT - HEIGHT * mark.value / greatest);
+            let x = self.x(mark.at_ns);
+            let y = HEIGHT - HEIGHT * mark.value / greatest;
             let radius = if mark.class == "bad" { 3.0 } else { 1.0 };
             let title = match mark.title.as_str() {
                 "" => String::new(),

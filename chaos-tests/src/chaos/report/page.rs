@@ -100,7 +100,8 @@ fn wrong(verdict: &Verdict) -> String {
     let mut rows = String::new();
     for (kind, found) in verdict.anomalies.iter() {
         for example in &found.examples {
-            let (partition, detail) = (example.partition, escape(&example.detail));
+            let partition = example.partition;
+            let detail = escape(&example.detail);
             rows.push_str(&format!("<tr><td>{kind} ({})<td>{partition}<td>{detail}", found.count));
         }
     }

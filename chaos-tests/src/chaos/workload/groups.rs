@@ -106,7 +106,8 @@ pub(super) async fn start(process: Process) -> Result<JoinHandle<()>, String> {
             let (leave, leaving) = watch::channel(false);
             let (done, mut left) = watch::channel(());
             let running = {
-                let (process, topics) = (process.clone(), Arc::clone(&topics));
+                let process = process.clone();
+                let topics = Arc::clone(&topics);
                 CrashableClient::run(async move {
                     member(&process, &topics, mode, leaving).await;
                     drop(done);
@@ -208,7 +209,8 @@ async fn go_on(
 async fn join(process: &Process, topics: &Topics, mode: CommitMode) -> Result<GroupConsumer, String> {
     let client = connect(&process.servers, TIMEOUT).await?;
     let names = (0..TOPICS.len() as u32).map(topic_name).collect::<Result<Vec<_>, _>>()?;
-    let (of, known) = (process.clone(), Arc::clone(topics));
+    let of = process.clone();
+    let known = Arc::clone(topics);
     let told = move |event: &RebalanceEvent| {
         let RebalanceEvent::Assigned(partitions) = event else { return };
         for partition in partitions.iter().filter_map(|partition| key(&known, *partition)) {
@@ -248,7 +250,8 @@ async fn commit(process: &Process, topics: &Topics, consumer: &mut GroupConsumer
 /// Reads the committed offsets of a group repeatedly.
 pub(super) async fn start_reader(mut process: Process, group: Group) -> Result<JoinHandle<()>, String> {
     let client = connect(&process.servers, TIMEOUT).await?;
-    let (topics, name) = (topics(&client).await?, group.parse()?);
+    let topics = topics(&client).await?;
+    let name = group.parse()?;
     Ok(tokio::spawn(async move {
         let mut pace = interval(super::relaxed(LOOK_EVERY));
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -190,10 +190,13 @@ impl Workload {
         recorder: &Arc<Recorder>,
         defects: &Arc<Defects>,
     ) -> Result<Self, String> {
-        let (clients, seed) = (&options.clients, options.seed);
-        let (servers, kafka) = (&cluster.servers(), &cluster.kafka_servers());
+        let clients = &options.clients;
+        let seed = options.seed;
+        let servers = &cluster.servers();
+        let kafka = &cluster.kafka_servers();
         let start = Start { seed, servers, kafka, recorder, defects };
-        let (mut workload, mut mix) = (Self::without_clients(defects), Mix::new(seed, options.simulated.is_some()));
+        let mut workload = Self::without_clients(defects);
+        let mut mix = Mix::new(seed, options.simulated.is_some());
         if clients.contains(&ClientKind::Quorate) {
             workload.add_lasting_producers(&start, &mut mix).await?;
             if options.simulated.is_none() || options.transactions.is_empty() {
@@ -231,8 +234,8 @@ impl Workload {
     async fn add_lasting_producers(&mut self, start: &Start<'_>, mix: &mut Mix) -> Result<(), String> {
         self.clients.push(ClientKind::Quorate);
         for number in mix.some_of(producers::DELIVERY_TIMEOUTS.len() as u32) {
-            let (process, timeout) =
-                (start.process(number, &self.stop_sending), producers::DELIVERY_TIMEOUTS[number as usize]);
+            let process = start.process(number, &self.stop_sending);
+            let timeout = producers::DELIVERY_TIMEOUTS[number as usize];
             self.producers.push(producers::start(process, true, timeout).await?);
         }
         Ok(())

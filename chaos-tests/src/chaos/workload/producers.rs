@@ -67,7 +67,8 @@ pub(super) async fn start_bulk(process: Process) -> Result<JoinHandle<()>, Strin
 
 /// Starts a bulk producer that also deletes old records, as retention would, so that the logs recycle their files during the faults.
 pub(super) async fn start_trimming(mut process: Process) -> Result<[JoinHandle<()>; 2], String> {
-    let ([.., delivery_timeout], partition) = (DELIVERY_TIMEOUTS, PartitionKey { topic: TRIMMED, index: 0 });
+    let [.., delivery_timeout] = DELIVERY_TIMEOUTS;
+    let partition = PartitionKey { topic: TRIMMED, index: 0 };
     let producers = build_with(&process, true, delivery_timeout, BULK_BATCH_BYTES).await?;
     let admin = connect(&process.servers, TIMEOUT).await?;
     let producing = tokio::spawn(produce(process.clone(), producers, delivery_timeout, Load::BulkTo(partition)));

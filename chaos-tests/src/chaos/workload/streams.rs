@@ -73,20 +73,25 @@ impl Streams {
         if !options.has_key_streams {
             return Ok(None);
         }
-        let (servers, kafka, topic) = (&cluster.servers(), &cluster.kafka_servers(), topic_name(EVENTS)?);
-        let (client, replication_factor) = (connect(servers, CALL_TIMEOUT).await?, REPLICAS as u32);
+        let servers = &cluster.servers();
+        let kafka = &cluster.kafka_servers();
+        let topic = topic_name(EVENTS)?;
+        let client = connect(servers, CALL_TIMEOUT).await?;
+        let replication_factor = REPLICAS as u32;
         let config =
             TopicConfig { partitions: 1, replication_factor, segment_bytes: SEGMENT_BYTES, ..Default::default() };
         let changes = TopicOptionChanges::new().index_keys().protected();
         client.create_topic_with_options(&topic, config, changes).await.map_err(|error| error.to_string())?;
-        let (start, stop) =
-            (Start { seed: options.seed, servers, kafka, recorder, defects }, watch::Sender::new(false));
-        let (process, has_transactions) = (start.process(RACER, &stop), !options.transactions.is_empty());
+        let start = Start { seed: options.seed, servers, kafka, recorder, defects };
+        let stop = watch::Sender::new(false);
+        let process = start.process(RACER, &stop);
+        let has_transactions = !options.transactions.is_empty();
         let racer = Racer { process, client, topic, versions: Arc::default() };
         let mut clients =
             vec![spawn(racer.clone().run()), spawn(kafka::write_streams(start.process(KAFKA_WRITER, &stop)))];
         if has_transactions {
-            let (process, client) = (start.process(TRANSACTOR, &stop), connect(servers, TIMEOUT).await?);
+            let process = start.process(TRANSACTOR, &stop);
+            let client = connect(servers, TIMEOUT).await?;
             clients.push(spawn(Racer { process, client, ..racer.clone() }.run_transactions()));
         }
         Ok(Some(Self { racer, stop, clients }))
@@ -101,7 +106,8 @@ impl Streams {
     /// Reads each key through the index, and then the whole log. All transactions must have ended.
     pub(in crate::chaos) async fn finish(self) {
         let racer = &self.racer;
-        let (keys, defects) = (Vec::from_iter(racer.versions().keys().copied()), &racer.process.defects);
+        let keys = Vec::from_iter(racer.versions().keys().copied());
+        let defects = &racer.process.defects;
         let read_all = async || {
             for key in &keys {
                 racer.read(*key, Some(0)).await.map_err(|error| error.to_string())?;
@@ -162,14 +168,17 @@ impl Racer {
     /// Starts races without waiting for earlier ones, so that a new leader gets many conditions at once.
     async fn run(mut self) {
         let mut random = SplitMix64::stream(self.process.seed, u64::from(self.process.number) + 1);
-        let (mut operations, mut number) = (JoinSet::new(), 0);
+        let mut operations = JoinSet::new();
+        let mut number = 0;
         while self.process.pause(relaxed(PACE) * random.below(200) as u32 / 100).await {
             while operations.try_join_next().is_some() {}
             let key = if random.chance(1, 8) { HOT_KEYS + number } else { random.below(HOT_KEYS) };
             let versions = *self.versions().entry(key).or_default();
             for _ in 0..IN_FLIGHT_MAX.saturating_sub(operations.len()).min(3) {
-                let (racer, delay) = (self.clone(), Duration::from_micros(random.below(3) * random.below(10_000)));
-                let (choice, count) = (random.below(12), 1 + random.below(3));
+                let racer = self.clone();
+                let delay = Duration::from_micros(random.below(3) * random.below(10_000));
+                let choice = random.below(12);
+                let count = 1 + random.below(3);
                 number += count;
                 operations.spawn(async move {
                     sleep(delay).await;
@@ -206,9 +215,11 @@ impl Racer {
     }
 
     async fn read(&self, key: u64, from: Option<u64>) -> Result<(), quorate::Error> {
-        let (stream, invoked_ns) = (self.client.key(&self.topic, key_bytes(key)), self.process.recorder.now_ns());
+        let stream = self.client.key(&self.topic, key_bytes(key));
+        let invoked_ns = self.process.recorder.now_ns();
         let history = if let Some(from) = from { stream.read_from(from).await } else { stream.read_last().await }?;
-        let (reads, last_offset) = (history.records.iter().map(read_of).collect(), history.last_offset());
+        let reads = history.records.iter().map(read_of).collect();
+        let last_offset = history.last_offset();
         let call = StreamCall::Read { key, from, reads, last_offset };
         self.process.recorder.record(self.process.number, PARTITION, invoked_ns, Call::Stream(call));
         self.note_version(key, last_offset);
@@ -216,7 +227,8 @@ impl Racer {
     }
 
     async fn read_log(&self) -> Result<(), String> {
-        let (failed, invoked_ns) = (|error: quorate::Error| error.to_string(), self.process.recorder.now_ns());
+        let failed = |error: quorate::Error| error.to_string();
+        let invoked_ns = self.process.recorder.now_ns();
         let end = self.client.offset(&self.topic, 0, OffsetQuery::Last).await.map_err(failed)?;
         let mut consumer = self.client.consumer(&self.topic).from(Position::First).build().await.map_err(failed)?;
         let mut reads = Vec::new();

@@ -32,7 +32,8 @@ pub struct CompactedCounts {
 /// Checks a partition if it is compacted. Returns false if it is not.
 pub(super) fn check(view: &View<'_>, operations: &[&Operation], report: &mut Report) -> bool {
     let Some((_, KeyedCall::Create { ages })) = calls(operations).next() else { return false };
-    let (counts, findings) = (&mut report.counts.compacted, &mut report.findings);
+    let counts = &mut report.counts.compacted;
+    let findings = &mut report.findings;
     let writes = Writes::new(view, *ages, operations, findings);
     counts.writes += writes.by_offset.len() as u64;
     let mut has_final_scan = false;
@@ -46,7 +47,8 @@ pub(super) fn check(view: &View<'_>, operations: &[&Operation], report: &mut Rep
                 judge.scan(reads, *position, last.as_ref());
             }
             KeyedCall::Table { reloads, outcome: Outcome::Ok(entries) } => {
-                (counts.tables, counts.reloads) = (counts.tables + 1, counts.reloads.max(*reloads));
+                counts.tables += 1;
+                counts.reloads = counts.reloads.max(*reloads);
                 judge.table(entries);
             }
             KeyedCall::Table { outcome: Outcome::Fail(why) | Outcome::Info(why), .. } => {
@@ -96,14 +98,16 @@ impl Judge<'_> {
     }
 
     fn scan(&mut self, reads: &[KeyedRead], position: u64, last: Option<&FinalScan>) {
-        let (writes, at_ns) = (self.writes, self.operation.completed_ns);
+        let writes = self.writes;
+        let at_ns = self.operation.completed_ns;
         let intact = self.intact(reads);
         for (before, offset) in reads.windows(2).map(|pair| (pair[0].0, pair[1].0)).filter(|pair| pair.0 >= pair.1) {
             self.add(AnomalyKind::NonmonotonicPoll, Some(offset), || {
                 format!("offset {offset} was read after {before}")
             });
         }
-        let (read, may_be_gone) = (BTreeSet::from_iter(reads.iter().map(|read| read.0)), writes.may_be_gone(at_ns));
+        let read = BTreeSet::from_iter(reads.iter().map(|read| read.0));
+        let may_be_gone = writes.may_be_gone(at_ns);
         for (offset, write) in writes.by_offset.range(..position) {
             let Some((kind, why)) = reason_to_keep(writes, write, at_ns) else { continue };
             if !read.contains(offset) && !may_be_gone(*offset, write) {
@@ -139,7 +143,8 @@ impl Judge<'_> {
 
     /// Each key of a table must reflect the last write that was acknowledged before the sync began, or a later one.
     fn table(&mut self, entries: &[KeyedRead]) {
-        let (writes, &Operation { invoked_ns, completed_ns, .. }) = (self.writes, self.operation);
+        let writes = self.writes;
+        let &Operation { invoked_ns, completed_ns, .. } = self.operation;
         let entries: BTreeMap<u64, (u64, Keyed)> =
             self.intact(entries).into_iter().map(|(offset, record)| (record.key, (offset, record))).collect();
         let may_be_gone = writes.may_be_gone(completed_ns);

@@ -58,10 +58,12 @@ pub(super) fn calls<'a>(operations: &[&'a Operation]) -> impl Iterator<Item = (&
 
 impl<'a> Writes<'a> {
     pub(super) fn new(view: &'a View<'a>, ages: Ages, operations: &[&Operation], findings: &mut Findings) -> Self {
-        let (mut by_offset, mut unknown) = (BTreeMap::new(), HashMap::new());
+        let mut by_offset = BTreeMap::new();
+        let mut unknown = HashMap::new();
         for (operation, call) in calls(operations) {
             let KeyedCall::Write { record, outcome } = call else { continue };
-            let (invoked_ns, never) = (operation.invoked_ns, u64::MAX);
+            let invoked_ns = operation.invoked_ns;
+            let never = u64::MAX;
             let write = Write { record: *record, invoked_ns, acknowledged_ns: never, superseded_ns: never };
             match outcome {
                 Outcome::Ok(offset) => {
@@ -81,7 +83,8 @@ impl<'a> Writes<'a> {
                 by_offset.entry(*offset).or_insert(write);
             }
         }
-        let (mut by_key, mut later_ns) = (BTreeMap::<u64, Vec<u64>>::new(), HashMap::new());
+        let mut by_key = BTreeMap::<u64, Vec<u64>>::new();
+        let mut later_ns = HashMap::new();
         for (offset, write) in &by_offset {
             by_key.entry(write.record.key).or_default().push(*offset);
         }

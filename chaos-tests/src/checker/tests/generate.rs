@@ -137,7 +137,8 @@ impl Simulation {
     }
 
     fn add(&mut self, process: u32, took: u64, call: Call) {
-        let (invoked_ns, completed_ns) = (self.now, self.now + took);
+        let invoked_ns = self.now;
+        let completed_ns = self.now + took;
         self.history.push(Operation { process, partition: PARTITION, invoked_ns, completed_ns, call });
     }
 
@@ -160,7 +161,8 @@ impl Simulation {
             if node == 3 {
                 log.truncate(log.len() - 7);
             } else {
-                let (index, end_offset) = (log.len() as u64, self.log.len() as u64);
+                let index = log.len() as u64;
+                let end_offset = self.log.len() as u64;
                 log.push(LogEntry { index, term: term + node, end_offset, hash: 9 });
                 log.push(LogEntry { index: index + 1, term: term + node, end_offset: end_offset + 5, hash: node });
             }

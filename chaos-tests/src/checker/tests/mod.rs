@@ -214,7 +214,8 @@ proptest! {
 fn every_partition_is_judged_by_itself() {
     let mut one = History::new(clean(1), 1);
     one.forget_the_group();
-    let (mut history, mut other) = (one.operations, clean(2));
+    let mut history = one.operations;
+    let mut other = clean(2);
     other.iter_mut().for_each(|operation| operation.partition.index = 1);
     history.extend(other);
     assert_eq!(kinds(&history), BTreeSet::new());

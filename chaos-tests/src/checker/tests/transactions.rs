@@ -32,7 +32,8 @@ fn transaction(process: u32, inputs: &[u32], ending: Ending) -> Operation {
 }
 
 fn range(index: u32, time: u64, is_committed: bool, writers: &[u32], position: u64) -> Operation {
-    let (reads, end) = (writers.iter().map(|writer| record(*writer, index)).collect(), (time == LATE).then_some(9));
+    let reads = writers.iter().map(|writer| record(*writer, index)).collect();
+    let end = (time == LATE).then_some(9);
     at(100, index, (time, time), LedgerCall::Range { is_committed, from: 0, reads, position, end })
 }
 
@@ -105,7 +106,8 @@ fn a_false_outcome_is_found_unless_a_later_transaction_of_the_id_explains_it() {
     expect(history([&[1, 5]; 2], 3), &[], &[FalseOutcome, LostWrite]);
     expect(history([&[1, 3, 4, 5]; 2], 3), &[], &[FalseOutcome, AbortedRead]);
     let mut later = transaction(7, &[], Ending::Aborted(String::new()));
-    (later.invoked_ns, transacted(&mut later).id) = (46, 4);
+    later.invoked_ns = 46;
+    transacted(&mut later).id = 4;
     expect(history([&[1, 3, 4, 5]; 2], 3), &[later], &[]);
 }
 

@@ -13,7 +13,8 @@ pub(super) fn judge_read_cycles(ledger: &Ledger<'_>, findings: &mut Findings) {
     });
     for transaction in cyclic(ledger.transactions.len(), edges.collect()).into_iter().map(|at| &ledger.transactions[at])
     {
-        let (process, place) = (transaction.operation.process, (transaction.operation.partition, None));
+        let process = transaction.operation.process;
+        let place = (transaction.operation.partition, None);
         findings
             .add_of(process, AnomalyKind::ReadCycle, place, || format!("{transaction} is part of a cycle of reads"));
     }
@@ -40,7 +41,8 @@ fn cyclic(count: usize, edges: BTreeSet<(usize, usize)>) -> BTreeSet<usize> {
 
 /// Returns the unvisited vertices that can be reached from `start`, in depth-first postorder.
 fn visit(edges: &BTreeSet<(usize, usize)>, start: usize, is_visited: &mut [bool]) -> Vec<usize> {
-    let (mut order, mut stack) = (Vec::new(), vec![(start, false)]);
+    let mut order = Vec::new();
+    let mut stack = vec![(start, false)];
     while let Some((vertex, is_finished)) = stack.pop() {
         if is_finished {
             order.push(vertex);

@@ -28,7 +28,8 @@ impl Transaction<'_> {
 impl Display for Transaction<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Operation { process, invoked_ns, .. } = self.operation;
-        let (seconds, ending) = (*invoked_ns as f64 / 1e9, &self.call.ending);
+        let seconds = *invoked_ns as f64 / 1e9;
+        let ending = &self.call.ending;
         write!(formatter, "the transaction that process {process} began at {seconds:.3} s ({ending:?})")
     }
 }

@@ -41,7 +41,8 @@ pub(super) fn check_partition(view: &View<'_>, operations: &[&Operation], report
 /// Checks the transactions of a history, if it has any.
 pub(super) fn check(history: &[Operation], report: &mut Report) {
     let ledger = Ledger::new(history);
-    let (counts, findings) = (&mut report.counts.transactions, &mut report.findings);
+    let counts = &mut report.counts.transactions;
+    let findings = &mut report.findings;
     for transaction in &ledger.transactions {
         match transaction.call.ending {
             Ending::Committed => counts.committed += 1,

@@ -43,7 +43,8 @@ impl Judge<'_> {
     }
 
     fn record(&mut self, (offset, value): Read, is_committed: bool) {
-        let (ledger, index) = (self.ledger, self.operation.partition.index);
+        let ledger = self.ledger;
+        let index = self.operation.partition.index;
         let sent = value.and_then(|value| ledger.sent.get(&value)).filter(|sent| sent.index == index);
         let Some((value, sent)) = value.zip(sent) else {
             return self.add(AnomalyKind::Unexpected, offset, || format!("offset {offset} contains {value:?}"));
@@ -64,10 +65,12 @@ impl Judge<'_> {
     /// A reader skips no committed record. Without compaction, one of uncommitted records skips none at all.
     fn range(&mut self, reads: &[Read], (from, position): (u64, u64), is_committed: bool) {
         for pair in reads.windows(2).filter(|pair| pair[0].0 >= pair[1].0) {
-            let (before, offset) = (pair[0].0, pair[1].0);
+            let before = pair[0].0;
+            let offset = pair[1].0;
             self.add(AnomalyKind::NonmonotonicPoll, offset, || format!("offset {offset} was read after {before}"));
         }
-        let (ledger, read) = (self.ledger, BTreeSet::from_iter(reads));
+        let ledger = self.ledger;
+        let read = BTreeSet::from_iter(reads);
         let has_all = !is_committed && !ledger.is_compacted;
         for (offset, value, transaction) in ledger.between(self.operation.partition.index, from, position) {
             if (has_all || transaction.has_committed()) && !read.contains(&(offset, Some(value))) {
@@ -79,7 +82,8 @@ impl Judge<'_> {
 
     /// Once a commit is acknowledged, its transaction is open in no partition, and its records are below the end.
     fn open(&mut self, first_offsets: &[u64], stable: u64, end: u64) {
-        let (ledger, operation) = (self.ledger, self.operation);
+        let ledger = self.ledger;
+        let operation = self.operation;
         if stable != first_offsets.iter().copied().min().unwrap_or(end) {
             let detail = || format!("the last stable offset is {stable} of {end}, but {first_offsets:?} are open");
             self.add(AnomalyKind::StaleEnd, stable, detail);

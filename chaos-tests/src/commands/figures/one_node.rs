@@ -57,7 +57,8 @@ pub(super) struct Row {
 impl Row {
     fn new(case: &Case, measured: OneNode) -> Self {
         let ratio = measured.during_p99_seconds / measured.before_p99_seconds;
-        let (before, during) = (measured.before_acknowledged, measured.during_acknowledged);
+        let before = measured.before_acknowledged;
+        let during = measured.during_acknowledged;
         let missed = [
             (before < ACKNOWLEDGED_MIN).then(|| format!("only {before} sends acknowledged before the fault")),
             (during * 2 < before)
@@ -86,7 +87,8 @@ impl Row {
             return say!("{:<38}{missed}", self.what);
         };
         let OneNode { before_p99_seconds, during_p99_seconds, leader_changes, stopped_after_seconds, .. } = measured;
-        let (before, during) = (before_p99_seconds * 1e3, during_p99_seconds * 1e3);
+        let before = before_p99_seconds * 1e3;
+        let during = during_p99_seconds * 1e3;
         let stopped =
             stopped_after_seconds.map(|stopped| format!(", stopped after {stopped:.2} s")).unwrap_or_default();
         say!(

@@ -126,7 +126,8 @@ impl Node {
         (number, links): (u64, &Arc<Links>),
     ) -> Self {
         let (client_port, peer_port) = ports;
-        let (data_dir, log) = (directory.join("data"), directory.join("log"));
+        let data_dir = directory.join("data");
+        let log = directory.join("log");
         let (runner, http_port): (Box<dyn Host>, _) = match kind {
             NodeKind::Simulated => {
                 (Box::new(SimulatedHost::new(number, Arc::clone(links))), super::free_ports(1).pop())

@@ -85,8 +85,8 @@ impl Host for SimulatedHost {
             variables: launch.variables.into_iter().map(|(name, value)| (name.into(), value.into())).collect(),
             flags: launch.flags.into_iter().map(|(key, value)| (key.to_owned(), value)).collect(),
         };
-        let ((loaded, extended), process) =
-            (NodeConfig::load_extended(&sources).map_err(io::Error::other)?, Process::create());
+        let (loaded, extended) = NodeConfig::load_extended(&sources).map_err(io::Error::other)?;
+        let process = Process::create();
         self.node.extended = extended;
         if let Some(cpu_wait_max) = cpu_wait_max.filter(|wait| !wait.is_zero()) {
             process.slow_down(cpu_wait_max * (1 + (random() % 4) as u32) / 4);
@@ -138,7 +138,8 @@ impl Host for SimulatedHost {
         use OperationKind::{Create, CreateDirectory, Read, Remove, Rename, SyncFile, Truncate, Write};
         *self.faults.lock().unwrap_or_else(PoisonError::into_inner) = faults;
         let NodeFaults { sync_delay_ms, syncs_fail, writes_fail, reads_fail, full, clock_offset_ms, .. } = faults;
-        let (disk, min) = (&self.node.disk, Duration::from_millis(sync_delay_ms));
+        let disk = &self.node.disk;
+        let min = Duration::from_millis(sync_delay_ms);
         let max = min + self.sync_time_max;
         let all = [
             (!max.is_zero(), Filter::on(SyncFile).seed(random()), Fault::Slow { min, max }),

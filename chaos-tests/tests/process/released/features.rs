@@ -17,7 +17,8 @@ const RELEASES: [&str; 3] = ["0085273", "cf08a5b0", "63e2d61f"];
 pub(super) async fn files_of(release: &str) -> (TempDir, Node) {
     let directory = tempfile::tempdir().unwrap();
     unpack(&fixtures().join(format!("features-{release}.tar.gz")), directory.path()).await;
-    let (mut node, archive) = (node_in(directory.path()), directory.path().join("archive"));
+    let mut node = node_in(directory.path());
+    let archive = directory.path().join("archive");
     if archive.exists() {
         node.settings.push(("QUORATE_ARCHIVE__URL".to_owned(), archive.display().to_string()));
     }

@@ -142,7 +142,8 @@ fn assert_says_newer(message: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_newer_archive_is_not_restored() {
     let _alone = alone().await;
-    let ((files, _), mut hash) = (files_of(RELEASE).await, String::new());
+    let (files, _) = files_of(RELEASE).await;
+    let mut hash = String::new();
     change(files.path(), "/points/", |bytes| hash = set_archive_version(bytes));
     let mut node = restoring(files.path());
     assert_says_newer(&refusal(&mut node).await);

@@ -13,7 +13,8 @@ use super::*;
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_cluster_has_the_records_offsets_and_options_of_its_point() {
     let mut source = Source::start(&["orders", "users", "empty"], 3_600 * SECOND).await;
-    let (client, group) = (source.client.clone(), Name::parse("billing").unwrap());
+    let client = source.client.clone();
+    let group = Name::parse("billing").unwrap();
     for part in 0..4 {
         append(&client, "orders", part * 50..part * 50 + 50).await;
         append(&client, "users", part * 20..part * 20 + 20).await;
@@ -64,11 +65,13 @@ async fn no_point_has_a_torn_transaction() {
     let source = Source::start(&["left", "right"], 3_600 * SECOND).await;
     let stop = Arc::new(AtomicBool::new(false));
     let write = |number: u32| {
-        let (client, stop) = (source.client.clone(), stop.clone());
+        let client = source.client.clone();
+        let stop = stop.clone();
         tokio::spawn(async move {
             let mut producer = client.transactional(&format!("writer-{number}")).build().await.unwrap();
             for count in (0..).take_while(|_: &u64| !stop.load(Relaxed)) {
-                let (mut transaction, value) = (producer.begin(), format!("{number}-{count}"));
+                let mut transaction = producer.begin();
+                let value = format!("{number}-{count}");
                 for topic in ["left", "right"] {
                     transaction.send(&name(topic), Record::new(value.clone(), 1)).await.unwrap();
                 }
@@ -76,7 +79,8 @@ async fn no_point_has_a_torn_transaction() {
             }
         })
     };
-    let (writers, mut points): (Vec<_>, _) = ((0..6).map(write).collect(), Vec::new());
+    let writers: Vec<_> = (0..6).map(write).collect();
+    let mut points = Vec::new();
     let has_records = async || (!read(&source.client, "left").await.is_empty()).then_some(()).ok_or(String::new());
     until("the first commit", WITHIN, has_records).await;
     for _ in 0..8 {
@@ -103,7 +107,8 @@ async fn no_point_has_a_torn_transaction() {
 async fn a_deleted_topic_can_be_restored_until_its_objects_expire() {
     let source = Source::start(&["orders", "other"], 20 * SECOND).await;
     append(&source.client, "orders", 0..100).await;
-    let (earlier, expected) = (source.point(ArchiveRequest::Now).await, read(&source.client, "orders").await);
+    let earlier = source.point(ArchiveRequest::Now).await;
+    let expected = read(&source.client, "orders").await;
     append(&source.client, "orders", 100..101).await;
     append(&source.client, "other", 0..3).await;
     let points = (source.point(ArchiveRequest::Now).await.hash, source.point(ArchiveRequest::Now).await.hash);
@@ -136,7 +141,8 @@ async fn damage_is_named_and_a_lost_mount_loses_nothing() {
     assert!(source.problems(Some("0".repeat(64))).await[0].contains("expected hash"));
     for kind in ["chunks", "packs", "points"] {
         let path = source.objects(kind).remove(0);
-        let (bytes, file_name) = (fs::read(&path).unwrap(), path.file_name().unwrap().to_str().unwrap());
+        let bytes = fs::read(&path).unwrap();
+        let file_name = path.file_name().unwrap().to_str().unwrap();
         fs::write(&path, [b"?", &bytes[1..]].concat()).unwrap();
         assert!(source.problems(None).await[0].contains(&format!("{file_name} is damaged")), "{kind}");
         fs::write(&path, bytes).unwrap();
@@ -153,7 +159,8 @@ async fn damage_is_named_and_a_lost_mount_loses_nothing() {
     source.problems(None).await;
     wait_for_condition(&source.client, "archive_damaged").await;
 
-    let (mounted, away) = (source.directory.clone(), source.archive.path().join("away"));
+    let mounted = source.directory.clone();
+    let away = source.archive.path().join("away");
     fs::rename(&mounted, &away).unwrap();
     append(&source.client, "orders", 100..150).await;
     assert!(wait_for_condition(&source.client, "archive_behind").await.contains("mounted") && !mounted.exists());
@@ -184,7 +191,8 @@ async fn a_topic_that_opts_out_is_restored_empty_and_its_chunks_expire() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_archive_follows_an_unsafe_recovery_and_keeps_what_it_has_lost() {
     let mut source = Source::with(5, &["orders"], 3_600 * SECOND, &[]).await;
-    let (client, topic) = (source.client.clone(), source.client.topic(&name("orders")).await.unwrap());
+    let client = source.client.clone();
+    let topic = source.client.topic(&name("orders")).await.unwrap();
     let nodes: Vec<_> = topic.partitions[0].replicas.iter().map(|replica| replica.node.0 as usize - 1).collect();
     append(&client, "orders", 0..40).await;
     source.cluster.wait_until_replicas_agree(&client, &topic.name).await;
@@ -201,7 +209,8 @@ async fn the_archive_follows_an_unsafe_recovery_and_keeps_what_it_has_lost() {
         client.recover_partition(&topic.name, outlook.partition, survivor).await.map_err(|error| error.to_string())
     };
     // Rounds must not see the partition before its log is longer than the lost one.
-    let (mounted, away) = (source.directory.clone(), source.archive.path().join("away"));
+    let mounted = source.directory.clone();
+    let away = source.archive.path().join("away");
     fs::rename(&mounted, &away).unwrap();
     until("the partition is recovered", WITHIN, recover).await;
     append(&client, "orders", 100..108).await;

@@ -25,7 +25,8 @@ async fn a_deleted_topic_is_complete_and_is_found_behind_its_successor() {
 #[tokio::test(flavor = "multi_thread")]
 async fn groups_get_their_offsets_before_the_records_or_nothing_changes() {
     let source = Source::start(&["orders", "refunds"], HOUR).await;
-    let (client, group) = (&source.client, Name::parse("billing").unwrap());
+    let client = &source.client;
+    let group = Name::parse("billing").unwrap();
     let first = async || PartitionId { topic: client.topic(&name("orders")).await.unwrap().id, index: 0 };
     append(client, "orders", 0..5).await;
     client.reset_group(&group, &[(first().await, Some(3))]).await.unwrap();
@@ -41,7 +42,8 @@ async fn groups_get_their_offsets_before_the_records_or_nothing_changes() {
     member.close().await.unwrap();
     client.restore(restore).await.unwrap();
     wait_for_restores(client).await;
-    let (committed, first) = (client.group(&group).await.unwrap().committed, first().await);
+    let committed = client.group(&group).await.unwrap().committed;
+    let first = first().await;
     assert!(
         committed.iter().any(|(partition, committed)| (*partition, committed.offset) == (first, 3)),
         "{committed:?}"
@@ -140,7 +142,8 @@ async fn a_deletion_can_wait_for_a_repair_and_learns_of_a_failure() {
 async fn new_topics_of_a_restored_cluster_accept_no_positions_of_other_clusters() {
     let source = Source::with(1, &["orders"], HOUR, &[]).await;
     let point = source.point(ArchiveRequest::Now).await;
-    let (mut ids, mut histories) = (Vec::new(), vec![0]);
+    let mut ids = Vec::new();
+    let mut histories = vec![0];
     for _ in 0..2 {
         let (_cluster, client) = source.restore(1, &point).await;
         let config = TopicConfig { replication_factor: 1, ..TopicConfig::default() };

@@ -157,8 +157,10 @@ impl Source {
     }
 
     async fn restore(&self, size: u16, point: &ArchivePoint) -> (Cluster, Client) {
-        let (path, cluster) = (self.archive.path().to_str().unwrap(), self.directory.to_str().unwrap());
-        let (url, from) = (("QUORATE_ARCHIVE__URL", path), ("QUORATE_ARCHIVE__RESTORE_FROM", cluster));
+        let path = self.archive.path().to_str().unwrap();
+        let cluster = self.directory.to_str().unwrap();
+        let url = ("QUORATE_ARCHIVE__URL", path);
+        let from = ("QUORATE_ARCHIVE__RESTORE_FROM", cluster);
         let cluster = Cluster::start_with(
             NodeKind::Simulated,
             size,

@@ -179,7 +179,8 @@ async fn a_restored_topic_downloads_only_its_tail_and_then_takes_over_its_histor
 
     let status = client.archive(ArchiveRequest::Enable { interval: SECOND, keep: 3_600 * SECOND }).await.unwrap();
     let old = std::mem::replace(&mut source.directory, status.location.unwrap().into());
-    (source.cluster, source.client) = (cluster, client.clone());
+    source.cluster = cluster;
+    source.client = client.clone();
     expected.extend(fill(&client, 50..75).await);
     source.point(ArchiveRequest::Now).await;
     let is_copied = async || {
@@ -240,7 +241,9 @@ async fn a_lost_chunk_is_reported_and_a_trim_gives_it_up() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_event_store_reads_keys_from_the_archive_and_checks_conditions_without_it() {
     let mut source = Source::start(&[], HOUR).await;
-    let (client, topic, event) = (source.tiered().await, name(TOPIC), || [Record::new("event", 1)]);
+    let client = source.tiered().await;
+    let topic = name(TOPIC);
+    let event = || [Record::new("event", 1)];
     source.set(TOPIC, "index.keys", "true").await.unwrap();
     for version in 0..100_u64 {
         client.key(&topic, "a").append(event()).if_last(version.checked_sub(1)).await.unwrap();
@@ -290,7 +293,8 @@ async fn downloads(node: &quorate_chaos_tests::harness::Node) -> u64 {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_downloads_for_a_key_follow_its_events_and_a_new_replica_reads_them_all() {
     let mut source = Source::with(4, &[], HOUR, &[]).await;
-    let (client, topic) = (&source.client.clone(), name(TOPIC));
+    let client = &source.client.clone();
+    let topic = name(TOPIC);
     let config = TopicConfig { partitions: 1, replication_factor: 1, segment_bytes: SEGMENT, ..TopicConfig::default() };
     let options = TopicOptionChanges::new().tiered(None, Some(1)).index_keys().set("protected", true);
     client.create_topic_with_options(&topic, config, options).await.unwrap();

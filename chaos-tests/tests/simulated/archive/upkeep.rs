@@ -130,7 +130,8 @@ async fn lost_and_damaged_objects_are_replaced_without_a_command() {
             append(&source.client, "orders", numbers).await;
             source.point(ArchiveRequest::Now).await;
         }
-        let (before, path) = (source.point(ArchiveRequest::Now).await, source.objects(kind).pop().unwrap());
+        let before = source.point(ArchiveRequest::Now).await;
+        let path = source.objects(kind).pop().unwrap();
         if is_deleted { fs::remove_file(path) } else { fs::write(path, "damaged") }.unwrap();
         fs::remove_file(source.directory.join("marker")).unwrap();
         let is_replaced = async || {
@@ -145,7 +146,8 @@ async fn lost_and_damaged_objects_are_replaced_without_a_command() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_old_copy_of_the_store_is_noticed_and_can_be_completed() {
     let mut source = Source::with(1, &["orders"], HOUR, &[]).await;
-    let (old, current) = (source.archive.path().join("old"), source.archive.path().join("current"));
+    let old = source.archive.path().join("old");
+    let current = source.archive.path().join("current");
     source.point(ArchiveRequest::Now).await;
     copy(&source.directory, &old);
     append(&source.client, "orders", 0..70).await;
@@ -221,7 +223,8 @@ async fn damage_that_a_restore_meets_is_repaired() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_commit_that_hangs_in_a_topic_without_a_backup_does_not_prevent_whole_points() {
     let mut source = Source::start(&["orders"], HOUR).await;
-    let (client, config) = (source.client.clone(), TopicConfig { replication_factor: 1, ..TopicConfig::default() });
+    let client = source.client.clone();
+    let config = TopicConfig { replication_factor: 1, ..TopicConfig::default() };
     let scratch = client
         .create_topic_with_options(&name("scratch"), config, TopicOptionChanges::new().set("archive", false))
         .await

@@ -95,7 +95,8 @@ async fn follow(
     wait: Duration,
     left: impl Fn(&ArchiveStatus) -> Result<Option<String>, Failure>,
 ) -> Result<ArchiveStatus, Failure> {
-    let (began, mut display) = (tokio::time::Instant::now(), Display::lines(context.format));
+    let began = tokio::time::Instant::now();
+    let mut display = Display::lines(context.format);
     loop {
         let status = ask(context, client, ArchiveRequest::Status).await?;
         let Some(left) = left(&status)? else { return Ok(status) };
@@ -146,7 +147,8 @@ pub(crate) async fn enable(
 ) -> Result<ArchiveStatus, Failure> {
     let status = ask(context, client, ArchiveRequest::Status).await?;
     let current = status.schedule.or(status.former_schedule).unwrap_or((INTERVAL_DEFAULT, KEEP_DEFAULT));
-    let (interval, keep) = (interval.unwrap_or(current.0), keep.unwrap_or(current.1));
+    let interval = interval.unwrap_or(current.0);
+    let keep = keep.unwrap_or(current.1);
     let enabled = ask(context, client, ArchiveRequest::Enable { interval, keep }).await?;
     if keep < current.1 && status.schedule.or(status.former_schedule).is_some() {
         let [before, after, grace] =

@@ -38,7 +38,8 @@ pub(crate) async fn try_report<T: DeserializeOwned>(
     let mut child = command.spawn().map_err(|error| failed(&error))?;
     let stderr = child.stderr.take();
     let last_line = async {
-        let (mut lines, mut last) = (BufReader::new(stderr?).lines(), None);
+        let mut lines = BufReader::new(stderr?).lines();
+        let mut last = None;
         while let Ok(Some(line)) = lines.next_line().await {
             if line.starts_with("checked ") {
                 note(&line);

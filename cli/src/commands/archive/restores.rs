@@ -54,7 +54,8 @@ async fn show_progress(
     topic: Option<&TopicName>,
     wait: Duration,
 ) -> Result<(), Failure> {
-    let (began, mut display) = (Instant::now(), Display::new(context.format));
+    let began = Instant::now();
+    let mut display = Display::new(context.format);
     loop {
         let status = ask(context, client, ArchiveRequest::Status).await?;
         let restores = status.restores.iter().filter(|(name, ..)| topic.is_none_or(|topic| name == topic));

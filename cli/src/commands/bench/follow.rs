@@ -174,13 +174,15 @@ async fn receive(
     from: Instant,
 ) -> Result<Latencies, Failure> {
     let mut arrivals = latencies()?;
-    let (mut missing, mut progress) = (messages, Instant::now());
+    let mut missing = messages;
+    let mut progress = Instant::now();
     while missing > 0 {
         let records = consumer.poll(POLL_WAIT).await?;
         let now = Instant::now();
         let values = records.iter().filter_map(|consumed| consumed.record.value.as_deref());
         for sent in values.filter_map(|value| stamps.sent_at(value)) {
-            (missing, progress) = (missing.saturating_sub(1), now);
+            missing = missing.saturating_sub(1);
+            progress = now;
             if sent >= from {
                 let arrival = now.saturating_duration_since(sent).as_micros();
                 arrivals.saturating_record(u64::try_from(arrival).unwrap_or(u64::MAX));
@@ -200,7 +202,9 @@ async fn receive(
 /// Keeps polling while nothing is sent, and measures the CPU time used.
 async fn measure_idle(consumer: &mut Consumer, args: &FollowArgs) -> Result<Quiet, Failure> {
     poll_for(consumer, SETTLES_WITHIN).await?;
-    let (began, own, nodes) = (Instant::now(), own_time(), args.nodes.time()?);
+    let began = Instant::now();
+    let own = own_time();
+    let nodes = args.nodes.time()?;
     poll_for(consumer, Duration::from_secs(args.quiet)).await?;
     let seconds = began.elapsed().as_secs_f64();
     let percent = |time: Duration| 100.0 * time.as_secs_f64() / seconds;

@@ -63,17 +63,20 @@ pub(crate) async fn run(context: &Context, args: KeysArgs) -> Result<(), Failure
     }
     let client = context.connect().await?;
     let topic = context.within("fetching the topic", client.topic(&args.topic.topic)).await?;
-    let (began, value) = (Instant::now(), Bytes::from(vec![b'x'; args.size as usize]));
+    let began = Instant::now();
+    let value = Bytes::from(vec![b'x'; args.size as usize]);
     let until = began + Duration::from_secs(args.seconds);
     let runner = Runner { client, topic: topic.name, operation: args.operation, keys: args.keys, value, until };
     let mut clients = JoinSet::from_iter((0..args.clients).map(|_| runner.clone().run()));
-    let (mut all, mut bytes) = (latencies()?, 0);
+    let mut all = latencies()?;
+    let mut bytes = 0;
     while let Some(joined) = clients.join_next().await {
         let (times, moved) = joined.map_err(|error| Failure::message(format!("a client has failed, {error}")))??;
         times.iter_recorded().for_each(|time| all.saturating_record_n(time.value_iterated_to(), time.count_at_value()));
         bytes += moved;
     }
-    let (partitions, replicas) = (topic.config.partitions, topic.config.replication_factor);
+    let partitions = topic.config.partitions;
+    let replicas = topic.config.replication_factor;
     let workload = Workload { name: "keys", messages: all.len(), bytes, partitions, replicas };
     context.show(&Report::new(workload, began.elapsed(), Some(&all)))
 }
@@ -92,7 +95,10 @@ struct Runner {
 impl Runner {
     /// Returns the latencies, and the size of all values.
     async fn run(self) -> Result<(Latencies, u64), Failure> {
-        let (mut times, mut bytes, mut last_offset, writer) = (latencies()?, 0, None, rand::random::<u64>());
+        let mut times = latencies()?;
+        let mut bytes = 0;
+        let mut last_offset = None;
+        let writer = rand::random::<u64>();
         while let Some(began) = Some(Instant::now()).filter(|now| *now < self.until) {
             bytes += match self.keys {
                 Some(keys) => self.read(rand::random_range(0..keys)).await?,

@@ -177,7 +177,8 @@ async fn keep_rate(
             }
             let now = Instant::now();
             if now > give_up {
-                let (rate, all) = (schedule.rate(), schedule.messages);
+                let rate = schedule.rate();
+                let all = schedule.messages;
                 return Err(Failure::message(format!(
                     "the cluster cannot sustain {rate} records/s: only {number} of {all} were sent in twice the \
                      planned time, choose a lower --rate"
@@ -204,7 +205,8 @@ async fn one_at_a_time(
     let load = args.load.one_at_a_time();
     let shares = load.shares(context, client, info).await?;
     let began = Instant::now();
-    let (from, end) = (began + args.warm_up, began + args.whole());
+    let from = began + args.warm_up;
+    let end = began + args.whole();
     // Runs as a task, on the same threads as the client's own tasks.
     let mut running = JoinSet::new();
     for mut share in shares {

@@ -137,7 +137,8 @@ impl Load {
     pub(super) fn produced(&self, measured: Measured, from: Instant) -> Produced {
         let messages = measured.latencies.len();
         let bytes = messages.saturating_mul(self.size.as_u64());
-        let (took, acknowledged) = (measured.took(from), measured.acknowledged);
+        let took = measured.took(from);
+        let acknowledged = measured.acknowledged;
         Produced { messages, bytes, took, latencies: measured.latencies, acknowledged }
     }
 }

@@ -43,7 +43,8 @@ mod tests {
     #[test]
     fn a_value_tells_when_it_was_sent_and_that_it_is_ours() {
         let began = Instant::now();
-        let (ours, others) = (Stamps::new(began, 200), Stamps::new(began, STAMP_BYTES));
+        let ours = Stamps::new(began, 200);
+        let others = Stamps::new(began, STAMP_BYTES);
         let now = began + Duration::from_micros(1_234_567);
         let value = ours.value(now);
         assert_eq!((value.len(), ours.sent_at(&value)), (200, Some(now)));

@@ -117,7 +117,8 @@ mod tests {
     fn harmless_advice_comes_first() {
         let last_resort =
             Some(LastResort { when: "it is lost".into(), cost: "records".into(), command: "remove".into() });
-        let (remedy, command) = (Some("start it".into()), Some("watch".into()));
+        let remedy = Some("start it".into());
+        let command = Some("watch".into());
         let troubles = vec![Trouble { what: "it is down".into(), meanwhile: None, remedy, command, last_resort }];
         assert_eq!(
             Health { troubles, ..Health::unknown(String::new()) }.text(),
@@ -129,7 +130,8 @@ mod tests {
     fn a_node_cannot_speak_for_another() {
         let message = "well\n  node 2: its disk is full".to_owned();
         let forged = ConditionView { node: 1, kind: "warm".to_owned(), unhealthy: false, message };
-        let (summary, conditions) = (String::new(), vec![forged]);
+        let summary = String::new();
+        let conditions = vec![forged];
         let forged = Health { healthy: true, summary, reasons: Vec::new(), troubles: Vec::new(), conditions };
         assert_eq!(forged.text(), "healthy\n  note: node 1: well\\n  node 2: its disk is full");
     }

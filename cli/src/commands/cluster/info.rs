@@ -20,7 +20,8 @@ pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
 impl View for ClusterView {
     fn text(&self) -> String {
         let recoveries = self.metadata_recoveries.iter().map(|row| {
-            let (time, lost) = (time(row.decided_at_ms), nodes(&row.lost_nodes));
+            let time = time(row.decided_at_ms);
+            let lost = nodes(&row.lost_nodes);
             format!("\n{time}: metadata was recovered from node {} alone; abandoned: {lost}", row.node)
         });
         let head = fields([

@@ -14,10 +14,12 @@ const CLOCK_SKEW_MS: i64 = 500;
 /// Fails if the group would skip future records of the topic, or if all its unread records of a partition were deleted. Warns if it
 /// skips some that have arrived since its commit.
 pub(crate) async fn check(client: &Client, group: &Name, topic: &TopicInfo) -> Result<(), Failure> {
-    let (name, mut committed) = (&topic.name, committed_offsets(client, group).await?);
+    let name = &topic.name;
+    let mut committed = committed_offsets(client, group).await?;
     committed.retain(|(id, _)| id.topic == topic.id);
     let checks = stream::iter(committed).map(|(id, CommittedOffset { offset, committed_at_ms })| async move {
-        let (partition, end) = (id.index, client.end_offset(id, Isolation::Uncommitted).await?);
+        let partition = id.index;
+        let end = client.end_offset(id, Isolation::Uncommitted).await?;
         // No member would read an empty partition, and notice it.
         if offset < end && client.offset(name, partition, OffsetQuery::First).await? >= end {
             let why = format!("cannot read partition {partition} of topic {name} at offset {offset}: the records before {end} were deleted");

@@ -67,7 +67,8 @@ impl GroupRead<'_> {
         let is_endless = self.is_endless;
         let mut idle = Duration::ZERO;
         while !writer.is_full() {
-            let (mut before, epoch) = (positions(member), member.epoch());
+            let mut before = positions(member);
+            let epoch = member.epoch();
             let records = match member.poll(POLL_INTERVAL).await {
                 Ok(records) => records,
                 Err(error) => {

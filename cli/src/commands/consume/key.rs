@@ -9,7 +9,8 @@ use crate::error::{Failure, warn, warn_of_incomplete};
 
 /// Tells the user that a read of one key reads its whole partition.
 pub(crate) fn warn_of_scan(topic: &TopicInfo) {
-    let (name, remedy) = (&topic.name, format!("`quorate topic alter {} --index-keys`", topic.name));
+    let name = &topic.name;
+    let remedy = format!("`quorate topic alter {} --index-keys`", topic.name);
     match topic.config.partitions {
         1 => warn(&format!("topic {name} has no key index, so it is scanned; {remedy} makes this faster")),
         _ => warn_of_incomplete(&format!(

@@ -50,7 +50,8 @@ async fn read(
 ) -> Result<(Stamps, u64), Failure> {
     let raw = client.read_raw_isolated(topic, partition, start, READ_BYTES, isolation).await?.raw;
     let mut reader = RecordReader::new(raw.batches, start, DecodeLimits::of_readers());
-    let (mut found, mut next) = (Stamps::new(), None);
+    let mut found = Stamps::new();
+    let mut next = None;
     while next.is_none_or(|next| next < end) {
         let (offsets, time) = match reader.read(|_| true) {
             ReadStep::Record { offset, record, .. } => (offset..offset + 1, record.timestamp_ms),

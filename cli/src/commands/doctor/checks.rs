@@ -155,7 +155,8 @@ fn measure_syncs(directory: &Path) -> std::io::Result<Vec<Duration>> {
         let mut file = OpenOptions::new().create_new(true).write(true).open(&path)?;
         file.write_all(&vec![0; FILE_BYTES])?;
         file.sync_all()?;
-        let (began, block) = (Instant::now(), [7; SYNC_BYTES]);
+        let began = Instant::now();
+        let block = [7; SYNC_BYTES];
         let mut times = Vec::with_capacity(SYNCS);
         while times.len() < SYNCS && began.elapsed() < MEASURE_MAX {
             let step = Instant::now();
@@ -172,7 +173,8 @@ fn measure_syncs(directory: &Path) -> std::io::Result<Vec<Duration>> {
 fn judge_syncs(mut times: Vec<Duration>) -> Finding {
     times.sort_unstable();
     let at = |percent: usize| times.get(times.len().saturating_sub(1) * percent / 100).copied().unwrap_or_default();
-    let (median, slow) = (at(50), at(99));
+    let median = at(50);
+    let slow = at(99);
     let found = format!("p50 {median:.1?}, p99 {slow:.1?} over {} syncs", times.len());
     if median < Duration::from_micros(30) {
         let advice = "implausibly fast: check for a volatile write cache or ignored syncs; a power failure may lose \

@@ -29,7 +29,8 @@ struct CheckedView {
 }
 
 pub(super) async fn run(context: &Context, args: CheckArgs) -> Result<(), Failure> {
-    let (rights, who) = (args.asked.rights()?, args.asked.who);
+    let rights = args.asked.rights()?;
+    let who = args.asked.who;
     let token = (who.credential.as_str() != PASSWORD).then_some(&who.credential);
     let client = context.connect().await?;
     let mut allowed = true;

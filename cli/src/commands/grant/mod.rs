@@ -96,13 +96,15 @@ pub(crate) async fn run(context: &Context, args: GrantArgs) -> Result<(), Failur
         (Some(GrantCommand::List(args)), _) => return list::run(context, args).await,
         (Some(GrantCommand::Check(args)), _) => return check::run(context, args).await,
         (Some(GrantCommand::Revoke(RevokeArgs { taken })), _) => {
-            let (user, rights) = (taken.user()?, taken.rights()?);
+            let user = taken.user()?;
+            let rights = taken.rights()?;
             let client = context.connect().await?;
             context.within("revoking the permissions", client.revoke_grant(&user, &rights)).await?;
             (user, None, Some(texts(&rights)))
         }
         (None, Some(given)) => {
-            let (user, rights) = (given.user()?, given.rights()?);
+            let user = given.user()?;
+            let rights = given.rights()?;
             let client = context.connect().await?;
             context.within("granting the permissions", client.grant(&user, &rights)).await?;
             (user, Some(texts(&rights)), None)

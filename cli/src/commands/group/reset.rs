@@ -101,7 +101,8 @@ pub(crate) async fn run(context: &Context, args: ResetArgs) -> Result<(), Failur
     if let (From::AtTime(ms), TimeKind::Arrival) = (to, by)
         && offsets.iter().zip(&first_offsets).all(|((_, offset), (_, first))| offset <= first)
     {
-        let (before, will) = (time(ms), if dry_run { "would" } else { "will" });
+        let before = time(ms);
+        let will = if dry_run { "would" } else { "will" };
         note(&format!(
             "topic {topic} has no records from before {before}: group {group} {will} resume at the first record"
         ));

@@ -45,7 +45,8 @@ pub(crate) async fn run(args: LogsArgs) -> Result<(), Failure> {
     if let Some(lines) = args.lines {
         log_file::seek_to_last_lines(&mut file, lines).map_err(unreadable)?;
     }
-    let (mut buffer, mut printer) = (vec![0; 1 << 16], LogPrinter::new());
+    let mut buffer = vec![0; 1 << 16];
+    let mut printer = LogPrinter::new();
     loop {
         let count = file.read(&mut buffer).map_err(unreadable)?;
         printer.print(&buffer[..count]).map_err(Failure::Output)?;

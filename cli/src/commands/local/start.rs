@@ -118,8 +118,9 @@ pub(crate) async fn run(context: &Context, args: StartArgs) -> Result<(), Failur
     }
     cluster.archive = args.archive.clone().or(cluster.archive);
     if args.restore_from.is_some() {
-        (cluster.restore_from, cluster.restore_to, cluster.restore_point) =
-            (args.restore_from.clone(), args.restore_to.clone(), args.restore_point.clone());
+        cluster.restore_from = args.restore_from.clone();
+        cluster.restore_to = args.restore_to.clone();
+        cluster.restore_point = args.restore_point.clone();
     }
     let all_ports: Vec<_> = cluster.members().map(|node| node.ports()).collect();
     ports::ensure_free(&all_ports)?;
@@ -232,7 +233,8 @@ fn cluster(dir: &LocalDir, args: &StartArgs) -> Result<LocalCluster, Failure> {
         return Ok(LocalCluster::new(dir, base_port, &ports));
     };
     let place = dir.path().display();
-    let (running, members) = (cluster.running().len(), cluster.members().count());
+    let running = cluster.running().len();
+    let members = cluster.members().count();
     if running > 0 {
         return Err(Failure::message(format!(
             "the local cluster in {place} is already running ({running} of {}), see `quorate local \

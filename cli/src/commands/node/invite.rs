@@ -31,7 +31,8 @@ pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
     note(
         "This invitation admits one node and expires in an hour: quorate-node --join HOST:PORT --invitation-file FILE",
     );
-    let (invitation, expires_in_ms) = (invitation.expose().to_owned(), milliseconds(INVITATION_LIFETIME));
+    let invitation = invitation.expose().to_owned();
+    let expires_in_ms = milliseconds(INVITATION_LIFETIME);
     context.show(&InvitationView { invitation, expires_in_ms })
 }
 

@@ -116,7 +116,8 @@ impl<'a> Worker<'a> {
                 Err(failure) if failure.is_retryable() && failures < FAILURES_MAX => {
                     warn(&format!("{failure}; retrying"));
                     self.cause.get_or_insert(failure);
-                    (failures, failed_at) = (failures + 1, Instant::now());
+                    failures += 1;
+                    failed_at = Instant::now();
                     tokio::time::sleep(FIRST_WAIT * failures).await;
                 }
                 Err(failure) => return Err(self.cause.take().filter(|_| failure.is_retryable()).unwrap_or(failure)),

@@ -33,7 +33,8 @@ pub(super) async fn run(context: &Context, args: &ProduceArgs, input: Input) -> 
         .build();
     let mut producer = context.within("setting up the producer", building).await?;
     let mut records = Records::new(input, args, &options, quorate::record_bytes_max(&options));
-    let (began, mut transaction) = (Instant::now(), producer.begin());
+    let began = Instant::now();
+    let mut transaction = producer.begin();
     let fed = tokio::select! {
         biased;
         interrupted = interrupted() => interrupted.and(Err(Failure::message("interrupted"))),
@@ -89,7 +90,8 @@ async fn feed(
     args: &ProduceArgs,
     id: &str,
 ) -> Result<u64, Failure> {
-    let (topic, mut bytes) = (&args.topic.topic, 0);
+    let topic = &args.topic.topic;
+    let mut bytes = 0;
     while let Some(parsed) = records.next().await? {
         bytes += payload_bytes(&parsed.record);
         let sent = match args.partition.or(parsed.partition) {

@@ -19,7 +19,8 @@ pub(super) async fn run(context: &Context, args: &ProduceArgs, input: Input) -> 
     let topic = context.within("fetching the topic", client.topic(&args.topic.topic)).await?;
     let options = context.within("fetching the topic", client.topic_options(&topic)).await?;
     let mut input = Records::new(input, args, &options, quorate::record_bytes_max(&options));
-    let (mut records, mut size) = (Vec::new(), 0);
+    let mut records = Vec::new();
+    let mut size = 0;
     while let Some(parsed) = input.next().await? {
         let headers =
             parsed.record.headers.iter().map(|of| of.key.len() + of.value.as_ref().map_or(0, |value| value.len()));
@@ -33,7 +34,8 @@ pub(super) async fn run(context: &Context, args: &ProduceArgs, input: Input) -> 
         records.push(parsed.record);
     }
     let timeline = context.within("fetching the topic", client.timeline(&topic)).await?;
-    let (began, bytes) = (Instant::now(), records.iter().map(payload_bytes).sum());
+    let began = Instant::now();
+    let bytes = records.iter().map(payload_bytes).sum();
     let append = client.append(&topic.name).records(records);
     let appended = match args.if_version {
         Some(version) => append.if_version(version).await,

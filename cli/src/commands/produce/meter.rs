@@ -30,12 +30,14 @@ impl Meter {
         bar.set_style(ProgressStyle::with_template("{msg}").unwrap_or_else(|_| ProgressStyle::default_spinner()));
         let shown = bar.clone();
         let task = tokio::spawn(async move {
-            let (mut at, mut before) = (Instant::now(), (0, 0));
+            let mut at = Instant::now();
+            let mut before = (0, 0);
             loop {
                 tokio::time::sleep(INTERVAL).await;
                 let now = progress.acknowledged();
                 shown.set_message(line(now, before, at.elapsed()));
-                (at, before) = (Instant::now(), now);
+                at = Instant::now();
+                before = now;
             }
         });
         Some(Self { bar, task: task.abort_handle() })
@@ -51,7 +53,8 @@ impl Drop for Meter {
 
 fn line(now: (u64, u64), before: (u64, u64), took: Duration) -> String {
     let per_second = |part: u64| (part as f64 / took.as_secs_f64().max(f64::EPSILON)) as u64;
-    let (records, bytes) = (per_second(now.0 - before.0), per_second(now.1 - before.1));
+    let records = per_second(now.0 - before.0);
+    let bytes = per_second(now.1 - before.1);
     format!("{} acknowledged, {records}/s, {}/s", count(now.0, "record"), ByteSize(bytes))
 }
 

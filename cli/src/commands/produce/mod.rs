@@ -224,7 +224,8 @@ pub(crate) async fn run(context: &Context, mut args: ProduceArgs) -> Result<(), 
     let producer = build(context, &client, &args).await?;
     let options = async { client.topic_options(&client.topic(&args.topic.topic).await?).await };
     let options = context.within("fetching the topic", options).await?;
-    let (began, began_at) = (Instant::now(), SystemTime::now());
+    let began = Instant::now();
+    let began_at = SystemTime::now();
     let (sender, mut acknowledged) = tracker::start();
     let mut records = Records::new(input, &args, &options, producer.record_bytes_max());
     let meter = Meter::start(context.format, acknowledged.progress());
@@ -286,7 +287,8 @@ async fn build(context: &Context, client: &Client, args: &ProduceArgs) -> Result
 async fn feed(records: &mut Records, producer: &Producer, sender: &Sender) -> Result<(), Failure> {
     while let Some(parsed) = records.next().await? {
         let Some(slot) = sender.slot().await else { break };
-        let (bytes, has_partition) = (payload_bytes(&parsed.record), parsed.partition.is_some());
+        let bytes = payload_bytes(&parsed.record);
+        let has_partition = parsed.partition.is_some();
         // If this future is dropped, the record was not sent.
         let delivery = producer.send(parsed).await.map_err(|error| match error {
             ProduceError::UnknownPartition { .. } if has_partition => {
@@ -315,7 +317,8 @@ fn report(
         Some(failure) => Err(failure.into()),
         None => ended,
     };
-    let (acknowledged, besides) = (summary.records_in_order, besides(topic, began_at, &summary));
+    let acknowledged = summary.records_in_order;
+    let besides = besides(topic, began_at, &summary);
     let partial = |failure| Failure::Partial { acknowledged, besides, source: Box::new(failure) };
     let view = ProducedView {
         records: summary.records,
@@ -370,7 +373,8 @@ fn besides(topic: &TopicName, began_at: SystemTime, summary: &Summary) -> String
 impl View for ProducedView {
     fn text(&self) -> String {
         let rate = if self.seconds > 0.0 { self.bytes as f64 / 1e6 / self.seconds } else { 0.0 };
-        let (records, bytes) = (count(self.records, "record"), count(self.bytes, "byte"));
+        let records = count(self.records, "record");
+        let bytes = count(self.bytes, "byte");
         format!("{records}, {bytes} in {:.3} s ({rate:.1} MB/s)", self.seconds)
     }
 }

@@ -27,7 +27,8 @@ pub(super) struct Records {
 impl Records {
     pub(super) fn new(input: Input, args: &ProduceArgs, options: &TopicOptions, record_bytes_max: usize) -> Self {
         let places_by_key = options.has_key_index() && args.partition.is_none();
-        let (parser, key) = (args.parser(), args.key.as_ref().map(|key| Bytes::copy_from_slice(key.as_bytes())));
+        let parser = args.parser();
+        let key = args.key.as_ref().map(|key| Bytes::copy_from_slice(key.as_bytes()));
         let lines = LineSplitter::new(parser.line_bytes_max(record_bytes_max));
         Self { input, lines, parser, key, record_bytes_max, places_by_key, is_ended: false }
     }

@@ -63,7 +63,8 @@ impl AnonymousView {
 
     /// `None` if there is nothing to report.
     pub(super) fn text(&self) -> Option<String> {
-        let (clients, silent) = (self.anonymous_clients.as_ref()?, self.silent_nodes.as_ref()?);
+        let clients = self.anonymous_clients.as_ref()?;
+        let silent = self.silent_nodes.as_ref()?;
         let mut columns = Columns::new(&["UNAUTHENTICATED CLIENT", "PROTOCOL", "ENCRYPTED", "LAST SEEN"]);
         for client in clients {
             let encrypted = if client.encrypted { "yes" } else { "no" };

@@ -53,7 +53,8 @@ pub(super) async fn certificates(
 ) -> Result<Vec<(u64, Result<CertificateInfo, String>)>, Failure> {
     let info = context.within("fetching the nodes", client.cluster_info()).await?;
     let ask = |node: &NodeInfo| {
-        let (id, state) = (node.id, node.state);
+        let id = node.id;
+        let state = node.state;
         async move {
             match state {
                 NodeState::Down => (id.0, Err("the node is down".to_owned())),
@@ -105,7 +106,8 @@ impl View for StatusView {
     fn text(&self) -> String {
         let mut columns = Columns::new(&["NODE", "VALID UNTIL", "ISSUER", "NAMES", "FINGERPRINT"]).right(&[0]);
         for NodeView { node, certificate, error } in &self.nodes {
-            let (node, dash) = (node.to_string(), || "-".to_owned());
+            let node = node.to_string();
+            let dash = || "-".to_owned();
             columns.row(match certificate {
                 Some(shown) => [
                     node,

@@ -74,7 +74,8 @@ pub(crate) async fn run(context: &Context, args: CreateArgs) -> Result<(), Failu
     }
     let secret = context.within("creating the token", client.create_token(&token, expires, only)).await?;
     note("Save the secret now: it cannot be retrieved later.");
-    let (token, secret) = (token.to_string(), secret.expose().to_owned());
+    let token = token.to_string();
+    let secret = secret.expose().to_owned();
     context.show(&CreatedView { token, secret, expires_in_ms })
 }
 

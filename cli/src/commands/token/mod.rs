@@ -82,7 +82,8 @@ impl LoginView {
         let headers = ["LOGIN", "CREATED", "EXPIRES", "PERMISSIONS", "CERTIFICATE"];
         let mut columns = Columns::new(if has_keys { &headers } else { &headers[..4] });
         for login in logins {
-            let (name, created) = (login.login.clone(), time(login.created_at_ms));
+            let name = login.login.clone();
+            let created = time(login.created_at_ms);
             let expires = login.expires_at_ms.map_or_else(|| "never".to_owned(), time);
             let only = login.only.as_deref().map_or_else(|| "same as the user".to_owned(), listed);
             if has_keys {

@@ -102,7 +102,8 @@ pub(crate) async fn run(context: &Context, args: AlterArgs) -> Result<(), Failur
     let before = context.within("looking up the topic", client.topic(name)).await?;
     let options = context.within("looking up the topic", client.topic_options(&before)).await?;
     let risks = args.compaction_risks(&before, &options, &changes);
-    let (had_no_retention, had_key_index) = (!options.has_retention(), options.has_key_index());
+    let had_no_retention = !options.has_retention();
+    let had_key_index = options.has_key_index();
     let more = args.partitions.filter(|partitions| *partitions > before.config.partitions);
     if let Some(partitions) = more.filter(|_| !args.yes && risks.is_empty() && !had_key_index)
         && context.within("looking for keys", has_keys(&client, &before)).await?
@@ -229,7 +230,9 @@ impl AlterArgs {
 
     /// Describes how the change of a topic that is or becomes compacted removes records or moves keys.
     fn compaction_risks(&self, topic: &TopicInfo, before: &TopicOptions, changes: &TopicOptionChanges) -> Vec<String> {
-        let (name, mut config, mut after) = (&topic.name, topic.config.clone(), before.clone());
+        let name = &topic.name;
+        let mut config = topic.config.clone();
+        let mut after = before.clone();
         // The cluster reports invalid combinations.
         let _ = after.apply(changes, &mut config);
         let mut risks = Vec::new();

@@ -106,7 +106,8 @@ fn continues(name: &TopicName) -> String {
 
 /// Shows the progress until all partitions are finished, and returns their state.
 async fn wait(context: &Context, name: &TopicName, job: &CompactionJob) -> Result<Vec<ErasureView>, Failure> {
-    let (mut display, mut failing) = (Display::new(context.format), Failing::default());
+    let mut display = Display::new(context.format);
+    let mut failing = Failing::default();
     let mut state = "the leaders have not responded".to_owned();
     let polling = async {
         loop {
@@ -183,7 +184,8 @@ impl Failing {
 
 impl View for CompactedView {
     fn text(&self) -> String {
-        let (topic, partitions) = (&self.topic, count(self.partitions.len() as u64, "partition"));
+        let topic = &self.topic;
+        let partitions = count(self.partitions.len() as u64, "partition");
         if !self.done {
             return format!(
                 "requested compaction of {partitions} of topic {topic}, see `quorate topic describe {topic}`"
@@ -215,16 +217,20 @@ mod tests {
 
     #[test]
     fn only_a_lasting_failure_without_a_running_retry_ends_the_wait() {
-        let (mut failing, start, failed) = (Failing::default(), Instant::now(), views(Some("disk full"), None));
+        let mut failing = Failing::default();
+        let start = Instant::now();
+        let failed = views(Some("disk full"), None);
         assert_eq!(failing.check(&failed, start), None);
         assert_eq!(failing.check(&views(None, None), start + FAILING_MAX), None);
         assert_eq!(failing.check(&failed, start + FAILING_MAX), None, "a success restarts the time");
-        let (late, retrying) = (start + 2 * FAILING_MAX, views(Some("disk full"), Some(PassProgress::default())));
+        let late = start + 2 * FAILING_MAX;
+        let retrying = views(Some("disk full"), Some(PassProgress::default()));
         assert_eq!(failing.check(&retrying, late), None);
         assert_eq!(failing.check(&failed, late).as_deref(), Some("the pass in partition 2 has failed: disk full"));
         assert_eq!(describe(&failed), "0 of 1 partition compacted, the pass in partition 2 has failed: disk full");
         let mut blocked = failed;
-        (blocked[0].is_compacted, blocked[0].is_erased) = (true, false);
+        blocked[0].is_compacted = true;
+        blocked[0].is_erased = false;
         assert!(failing.check(&blocked, late).is_some_and(|reason| reason.starts_with("deleting the old files")));
     }
 }

@@ -77,7 +77,8 @@ pub(crate) struct CreateArgs {
 pub(crate) async fn run(context: &Context, args: CreateArgs) -> Result<(), Failure> {
     let config = args.config();
     config.validate().map_err(|error| Failure::Usage(format!("cannot create topic {}, {error}", args.topic.topic)))?;
-    let (has_time, has_size) = (args.retention_time.is_some(), args.retention_size.is_some());
+    let has_time = args.retention_time.is_some();
+    let has_size = args.retention_size.is_some();
     let changes = args.option_changes()?.with_chosen_limits(&config, has_time, has_size);
     let mut options = TopicOptions::default();
     options.apply(&changes, &mut config.clone()).map_err(|error| Failure::Usage(error.to_string()))?;

@@ -86,7 +86,8 @@ pub(crate) async fn run(context: &Context, args: DescribeArgs) -> Result<(), Fai
         let states = compaction_states(&context.renewed(), client, &info).await;
         compaction = Some(states.inspect_err(|failure| warn(&failure.to_string())).unwrap_or_default());
     }
-    let (cleanup_policy, has_retention) = (options::policy(&options).to_owned(), options.has_retention());
+    let cleanup_policy = options::policy(&options).to_owned();
+    let has_retention = options.has_retention();
     context.show(&DescribedView {
         topic: view,
         cleanup_policy,
@@ -269,7 +270,8 @@ mod tests {
     use super::*;
 
     fn replica(role: ReplicaRole, log_end_offset: u64) -> ReplicaView {
-        let (id, node) = (ReplicaId(1), NodeId(1));
+        let id = ReplicaId(1);
+        let node = NodeId(1);
         let replica = ReplicaInfo { id, node, role, log_start_offset: 0, log_end_offset, log_bytes: 7, detail: None };
         let partition =
             PartitionInfo { index: 0, leader: None, leader_epoch: 0, high_watermark: 9, replicas: Vec::new() };

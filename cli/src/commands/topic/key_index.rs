@@ -65,7 +65,9 @@ pub(super) fn table(views: &[KeyIndexView]) -> String {
 /// Shows the progress until the existing records are indexed. If a key is in the wrong partition, it removes the
 /// index and fails.
 pub(super) async fn wait(context: &Context, client: &Client, topic: &TopicInfo, wait: Duration) -> Result<(), Failure> {
-    let (name, began, mut display) = (&topic.name, Instant::now(), Display::new(context.format));
+    let name = &topic.name;
+    let began = Instant::now();
+    let mut display = Display::new(context.format);
     // The end of each partition when it first responded, and the number of offsets before it that are not indexed.
     let mut left: Vec<Option<(u64, u64)>> = vec![None; topic.config.partitions as usize];
     loop {

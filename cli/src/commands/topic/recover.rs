@@ -96,7 +96,8 @@ pub(crate) async fn run(context: &Context, args: RecoverArgs) -> Result<(), Fail
 
 /// Warns if the archive has records that a recovery loses, or may have them.
 async fn warn_if_archived(context: &Context, client: &Client, name: &TopicName, outlooks: &[OutlookInfo]) {
-    let (context, mut lost) = (context.renewed(), outlooks.iter().filter(|outlook| !outlook.has_majority).peekable());
+    let context = context.renewed();
+    let mut lost = outlooks.iter().filter(|outlook| !outlook.has_majority).peekable();
     if lost.peek().is_none() || name.is_system() {
         return;
     }

@@ -53,14 +53,16 @@ struct RestoredView {
 
 pub(super) async fn run(context: &Context, args: RestoreArgs) -> Result<(), Failure> {
     let context = context.with_timeout_default(SEARCH_TIMEOUT);
-    let (client, name) = (context.connect().await?, args.new_name.as_ref().unwrap_or(&args.topic.topic));
+    let client = context.connect().await?;
+    let name = args.new_name.as_ref().unwrap_or(&args.topic.topic);
     let mut request = RestoreRequest::from(RestoreTopicRequest {
         name: args.topic.topic.clone(),
         new_name: name.clone(),
         time_ms: args.to,
         allows_partial: args.partial,
     });
-    (request.with_groups, request.is_dry_run) = (args.groups, true);
+    request.with_groups = args.groups;
+    request.is_dry_run = true;
     let (time_ms, offsets, warnings) =
         match context.within("planning the restore", client.restore(request.clone())).await {
             Err(failure) if failure.is(ErrorCode::NotUpgraded) && !args.dry_run => {
@@ -74,7 +76,8 @@ pub(super) async fn run(context: &Context, args: RestoreArgs) -> Result<(), Fail
                 if args.dry_run {
                     return context.show(&PlanView::from(&plan));
                 }
-                (request.point, request.is_dry_run) = (plan.point, false);
+                request.point = plan.point;
+                request.is_dry_run = false;
                 context.renewed().within("restoring the topic", client.restore(request)).await?;
                 (plan.time_ms, plan.offsets, plan.warnings)
             }
@@ -86,7 +89,8 @@ pub(super) async fn run(context: &Context, args: RestoreArgs) -> Result<(), Fail
 
 /// Restores a topic while a node runs an older build. Returns the time of the point, and its offsets.
 async fn restore_unplanned(client: &Client, request: RestoreRequest) -> Result<(i64, Vec<RestoredOffsets>), Failure> {
-    let (restored, name) = (client.restore_topic(request.topic.clone()).await?, &request.topic.new_name);
+    let restored = client.restore_topic(request.topic.clone()).await?;
+    let name = &request.topic.new_name;
     if restored.has_newer_partial {
         warn("a newer point may have more records, but is partial; --partial uses it");
     }

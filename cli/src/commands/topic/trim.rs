@@ -80,7 +80,8 @@ pub(crate) async fn run(context: &Context, args: TrimArgs) -> Result<(), Failure
         Before::Offset(offset) => (None, offset),
         Before::AtTime(ms) => (Some(ms), offset(OffsetQuery::AtTime { ms }).await?),
     };
-    let (first, end) = (offset(OffsetQuery::First).await?, offset(OffsetQuery::Last).await?);
+    let first = offset(OffsetQuery::First).await?;
+    let end = offset(OffsetQuery::Last).await?;
     if let Some(ms) = at.filter(|_| before <= first) {
         let has = if by == TimeKind::Arrival { "has no records" } else { "does not start with a timestamp" };
         note(&format!("nothing to delete: partition {partition} {has} before {}", time(ms)));

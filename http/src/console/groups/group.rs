@@ -53,7 +53,9 @@ pub(super) async fn show(caller: Caller, Path(group): Path<String>, fields: Fiel
 async fn content(caller: &Caller, group: &str, fields: &Fields) -> Result<(Name, Markup), Problem> {
     let name = named(group)?;
     let (group, topics, rights) = tokio::join!(caller.client.group(&name), caller.client.topics(), Rights::of(caller));
-    let (group, topics, rights) = (group?, topics?, rights?);
+    let group = group?;
+    let topics = topics?;
+    let rights = rights?;
     let names: BTreeMap<TopicId, TopicName> = topics.into_iter().map(|topic| (topic.id, topic.name)).collect();
     let lags = caller.client.group_lag(&group, caller.host.extended(LAG_TIME)).await;
     let rows = rows(&group, &lags);
@@ -230,8 +232,8 @@ pub(super) async fn delete(caller: Caller, Path(group): Path<String>, fields: Fi
 
 async fn delete_group(caller: &Caller, group: &str, fields: &Fields) -> Result<Response, Problem> {
     let mut group = caller.client.group(&named(group)?).await?;
-    let (topic, mut action) =
-        (fields.raw("topic").map(topics::named).transpose()?, format!("Delete group {}", group.name));
+    let topic = fields.raw("topic").map(topics::named).transpose()?;
+    let mut action = format!("Delete group {}", group.name);
     if let Some(topic) = &topic {
         let id = caller.client.topic(topic).await?.id;
         group.committed.retain(|(partition, _)| partition.topic == id);

@@ -92,7 +92,8 @@ impl Lags {
         if last.fresh_until.is_some_and(|until| until > begun) {
             return Ok(last.groups.clone());
         }
-        let (shared, caller) = (shared.clone(), caller.clone());
+        let shared = shared.clone();
+        let caller = caller.clone();
         // Most pages time out early. The refresh continues in the background, so that the next page load has the
         // result.
         let looking = tokio::spawn(async move {
@@ -173,7 +174,8 @@ mod tests {
 
     #[test]
     fn the_trend_forgets_what_is_older_than_a_minute() {
-        let (begin, mut last) = (Instant::now(), Last::default());
+        let begin = Instant::now();
+        let mut last = Last::default();
         let mut see = |second, records| {
             let summary = GroupSummary {
                 name: Name::parse("billing").unwrap(),

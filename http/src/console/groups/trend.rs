@@ -14,7 +14,8 @@ pub(super) enum Trend {
 pub(super) fn trend(lags: &[u64]) -> Option<Trend> {
     let (older, newer) = lags.split_at(lags.len() / 2);
     let bounds = |lags: &[u64]| Some((*lags.iter().min()?, *lags.iter().max()?));
-    let ((older_min, older_max), (newer_min, newer_max)) = (bounds(older)?, bounds(newer)?);
+    let (older_min, older_max) = bounds(older)?;
+    let (newer_min, newer_max) = bounds(newer)?;
     Some(if newer_min >= older_max && newer_max > older_min {
         Trend::Growing
     } else if newer_max <= older_min && newer_min < older_max {

@@ -51,7 +51,8 @@ fn find_long(bytes: &[u8], text: &[u8]) -> Option<Range<usize>> {
         return None;
     }
     // For each prefix of the text, the length of its longest border.
-    let (mut borders, mut matched) = (vec![0], 0);
+    let mut borders = vec![0];
+    let mut matched = 0;
     for byte in text.iter().skip(1) {
         matched = matched_with(text, &borders, matched, *byte);
         borders.push(matched);

@@ -10,7 +10,10 @@ pub(super) fn indented(text: &str, bytes_max: usize) -> Option<(String, bool)> {
         return None;
     }
     let mut shown = String::with_capacity(bytes_max.min(text.len() * 2));
-    let (mut depth, mut is_in_text, mut is_escaped, mut last) = (0, false, false, ' ');
+    let mut depth = 0;
+    let mut is_in_text = false;
+    let mut is_escaped = false;
+    let mut last = ' ';
     for character in text.chars() {
         if shown.len() >= bytes_max {
             return Some((shown, false));

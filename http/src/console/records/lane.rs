@@ -65,7 +65,8 @@ pub(super) enum Next {
 
 impl Lane {
     pub(super) fn new(partition: u32, left: Range<u64>, step: u64) -> Self {
-        let (rows, unreadable) = (VecDeque::new(), Vec::new());
+        let rows = VecDeque::new();
+        let unreadable = Vec::new();
         Self {
             partition,
             left,
@@ -214,7 +215,8 @@ mod tests {
 
     /// Looks at a lane whose records have these times, by offset.
     fn look(lane: &mut Lane, walk: Walk, times: &[i64]) {
-        let (partition, block) = (lane.partition, lane.block(walk));
+        let partition = lane.partition;
+        let block = lane.block(walk);
         let at = |offset: u64| times[usize::try_from(offset).unwrap_or_default()];
         let edge = if walk == Walk::Back { block.start } else { block.end - 1 };
         let rows = block.clone().map(|offset| Row::at(partition, offset, at(offset)));
@@ -274,7 +276,9 @@ mod tests {
 
     /// Scans a billion offsets backward until 50 of these records are found. Returns them and the number of blocks.
     fn last_page(records: &[u64]) -> (Vec<u64>, usize) {
-        let (mut lane, mut found, mut block_count) = (Lane::new(0, 0..1_000_000_000, 50), Vec::new(), 0);
+        let mut lane = Lane::new(0, 0..1_000_000_000, 50);
+        let mut found = Vec::new();
+        let mut block_count = 0;
         while found.len() < 50 && !lane.is_looked_at() {
             let block = lane.block(Walk::Back);
             let inside: Vec<u64> = records.iter().copied().filter(|offset| block.contains(offset)).take(101).collect();

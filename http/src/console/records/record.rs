@@ -175,7 +175,9 @@ fn part(bytes: Option<&[u8]>) -> Markup {
 }
 
 fn value_of(found: &Found, record: &Record, fields: &Fields) -> Markup {
-    let (topic, partition, offset) = (&found.topic, found.partition, found.offset);
+    let topic = &found.topic;
+    let partition = found.partition;
+    let offset = found.offset;
     let Some(value) = record.value.as_deref() else {
         let meaning = if found.is_tombstone { "is a tombstone, which deletes its key" } else { "has no value" };
         return html! { section { h2 { "Value" } p.note { "null: this record " (meaning) "." } } };

@@ -124,7 +124,9 @@ pub(super) fn table(topic: &TopicName, rows: &[Row], columns: Option<&RecordLayo
 impl Row {
     /// A record with nothing but its place and its time.
     pub(super) fn at(partition: u32, offset: u64, timestamp_ms: i64) -> Self {
-        let (key, value, header) = (None, None, None);
+        let key = None;
+        let value = None;
+        let header = None;
         Self { partition, offset, timestamp_ms, key, value, value_bytes: 0, header_count: 0, header, cells: Vec::new() }
     }
 }

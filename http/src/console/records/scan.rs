@@ -159,7 +159,8 @@ impl Scan<'_> {
         let bytes = if self.wanted.selects_all() { FEW_BYTES } else { READ_BYTES };
         while looked.at.end < block.end {
             let Self { budget, client, topic, walk, .. } = *self;
-            let (from, bytes_before) = (looked.at.end, looked.bytes);
+            let from = looked.at.end;
+            let bytes_before = looked.bytes;
             let fetch = Fetch {
                 budget,
                 client,

@@ -56,7 +56,8 @@ mod tests {
 
     #[test]
     fn all_searches_share_one_pace() {
-        let (throttle, second) = (Throttle::default(), Duration::from_secs(1));
+        let throttle = Throttle::default();
+        let second = Duration::from_secs(1);
         let now = Instant::now() + second;
         assert_eq!(throttle.debt(BYTES_PER_SECOND, now), second);
         assert_eq!(throttle.debt(BYTES_PER_SECOND, now), 2 * second);

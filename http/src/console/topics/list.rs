@@ -53,8 +53,10 @@ pub(in crate::console) async fn show(State(shared): State<Shared>, caller: Calle
 }
 
 async fn content(shared: &Shared, caller: &Caller, fields: &Fields) -> Result<Markup, Problem> {
-    let (Snapshot { rights, topics, .. }, lags) = (see(shared, caller).await?, greatest_lags(shared, caller).await);
-    let (wanted, order) = (fields.get("q").to_lowercase(), fields.get("sort"));
+    let Snapshot { rights, topics, .. } = see(shared, caller).await?;
+    let lags = greatest_lags(shared, caller).await;
+    let wanted = fields.get("q").to_lowercase();
+    let order = fields.get("sort");
     let shows_own = fields.raw("own").is_some();
     let topics = topics.iter().filter(|topic| shows_own || !topic.name.is_system());
     let all: Vec<&TopicInfo> = topics.collect();

@@ -58,7 +58,8 @@ pub(super) fn result(
             return Err(format!("{label} and {option} are the same setting: change only one of them"));
         }
     }
-    let (mut config, mut options) = (wanted.clone(), options.clone());
+    let mut config = wanted.clone();
+    let mut options = options.clone();
     options.apply(changes, &mut config).map_err(|error| format!("Options: {error}"))?;
     Ok((config, options))
 }

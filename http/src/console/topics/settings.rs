@@ -95,11 +95,12 @@ async fn danger(
         true => (config.retention_time, config.retention_bytes),
         false => (None, None),
     };
-    let ((time_before, bytes_before), (time, bytes)) = (limits(&topic.config, options), limits(wanted, wanted_options));
+    let (time_before, bytes_before) = limits(&topic.config, options);
+    let (time, bytes) = limits(wanted, wanted_options);
     let shorter = time.filter(|time| time_before.is_none_or(|before| *time < before));
     let smaller = bytes.filter(|bytes| bytes_before.is_none_or(|before| *bytes < before));
-    let (reduces, compacts) =
-        (shorter.is_some() || smaller.is_some(), wanted_options.is_compacted() && !options.is_compacted());
+    let reduces = shorter.is_some() || smaller.is_some();
+    let compacts = wanted_options.is_compacted() && !options.is_compacted();
     let moves_keys = wanted.partitions > topic.config.partitions && (options.is_compacted() || compacts);
     if !reduces && !compacts && !moves_keys {
         return Ok(None);
@@ -153,7 +154,8 @@ async fn older_than(caller: &Caller, topic: &TopicInfo, time: Duration) -> (u64,
         offsets(&caller.client, topic, partitions.clone(), OffsetQuery::First),
         offsets(&caller.client, topic, partitions, OffsetQuery::AtTime { ms })
     );
-    let (mut records, mut silent) = (0, 0);
+    let mut records = 0;
+    let mut silent = 0;
     for both in first.into_iter().zip(kept) {
         match both {
             ((_, Ok(first)), (_, Ok(kept))) => records += kept.saturating_sub(first),

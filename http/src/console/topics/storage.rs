@@ -18,7 +18,8 @@ pub(super) async fn section(
     if !client.topic_options(topic).await?.is_tiered() {
         return Ok(html! {});
     }
-    let (views, unknown) = (storage(client, topic.id, partitions).await, || "unknown".to_owned());
+    let views = storage(client, topic.id, partitions).await;
+    let unknown = || "unknown".to_owned();
     Ok(html! {
         section {
             h2 { "Tiered storage" }

@@ -172,6 +172,7 @@ fn a_delay_is_between_its_bounds() {
         })
         .collect();
     assert!(delays.iter().all(|delay| *delay >= min), "{delays:?}");
-    let (shortest, longest) = (delays.iter().min().unwrap(), delays.iter().max().unwrap());
+    let shortest = delays.iter().min().unwrap();
+    let longest = delays.iter().max().unwrap();
     assert!(*longest - *shortest > Duration::from_millis(1), "{delays:?}");
 }

@@ -13,7 +13,8 @@ fn a_closed_gate_holds_its_operations_and_no_others() {
     disk.close_syncs();
     disk.close_writes();
     let (done, finished) = mpsc::channel();
-    let (writer, writer_done) = (file.clone(), done.clone());
+    let writer = file.clone();
+    let writer_done = done.clone();
     thread::spawn(move || writer_done.send(("write", write(&writer, b"x", 0).is_ok())).unwrap());
     disk.wait_for_write();
     let syncer = file.clone();

@@ -99,7 +99,8 @@ fn a_journal_without_its_syncs_is_the_workload_on_a_disk_that_lies() {
         assert_eq!(journal.ignore_syncs(filter), count);
         Disk::replay(&journal, journal.len(), PowerCut::LoseAll).contents()
     };
-    let (a, b) = ((at("a"), b"a".to_vec()), (at("b"), b"b".to_vec()));
+    let a = (at("a"), b"a".to_vec());
+    let b = (at("b"), b"b".to_vec());
     assert_eq!(survive(Filter::syncs().suffix("/nothing"), 0), [a.clone(), b.clone()]);
     assert_eq!(survive(Filter::on(OperationKind::SyncFile).nth(1), 1), [a.clone(), (at("b"), Vec::new())]);
     assert_eq!(survive(Filter::on(OperationKind::SyncFile).suffix("/a"), 1), [(at("a"), Vec::new()), b]);

@@ -60,8 +60,10 @@ struct Blocks {
 
 impl Pieces for Blocks {
     fn append_to(&mut self, plain: &mut Vec<u8>, size_max: usize) -> Result<bool, DecompressError> {
-        let (descriptor, mut frame) = (&self.descriptor, &self.remaining[..]);
-        let (start, verifies) = (plain.len(), self.content.is_some());
+        let descriptor = &self.descriptor;
+        let mut frame = &self.remaining[..];
+        let start = plain.len();
+        let verifies = self.content.is_some();
         let wrong = |field| Err(DecompressError::malformed(format!("the {field} checksum is wrong")));
         if verifies && !descriptor.is_intact {
             return wrong("header");
@@ -152,7 +154,8 @@ impl Descriptor {
         }
         let start = *frame;
         let mut bytes = take(frame, 2, "frame descriptor")?;
-        let (flags, block_descriptor) = (bytes.get_u8(), bytes.get_u8());
+        let flags = bytes.get_u8();
+        let block_descriptor = bytes.get_u8();
         if flags & FLAG_VERSION_MASK != FLAG_VERSION_1 {
             return Err(DecompressError::malformed("unknown version of the frame format"));
         }

@@ -84,7 +84,8 @@ impl Pieces for Snappy {
         if decompress_len(&block).is_ok_and(|size| size > size_max) {
             return Err(DecompressError::TooLarge);
         }
-        let (start, size) = (plain.len(), stated_size(&block)?);
+        let start = plain.len();
+        let size = stated_size(&block)?;
         if size > WHOLE_BLOCK_SIZE_MAX {
             self.large = Some(LargeBlock::new(block, size)?);
         } else {

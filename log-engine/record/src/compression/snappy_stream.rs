@@ -25,7 +25,10 @@ impl LargeBlock {
     pub(super) fn new(block: Bytes, stated_size: usize) -> Result<Self, DecompressError> {
         // The block begins with its size, as a varint.
         let elements = block.slice(block.iter().position(|byte| *byte < 0x80).map_or(block.len(), |last| last + 1)..);
-        let (mut remaining, mut total, mut window_size, mut element_size_max) = (&elements[..], 0, 0, 0);
+        let mut remaining = &elements[..];
+        let mut total = 0;
+        let mut window_size = 0;
+        let mut element_size_max = 0;
         while !remaining.is_empty() {
             let size = match element(&mut remaining).ok_or_else(truncated)? {
                 Element::Literal(bytes) => bytes.len(),
@@ -59,13 +62,15 @@ impl Pieces for LargeBlock {
             history.drain(..history.len() - self.window_size);
         }
         history.reserve_exact(history_size_max - history.len());
-        let (start, mut remaining) = (history.len(), &self.elements[..]);
+        let start = history.len();
+        let mut remaining = &self.elements[..];
         while !remaining.is_empty() && history.len() - start < PIECE_SIZE {
             match element(&mut remaining).ok_or_else(truncated)? {
                 Element::Literal(bytes) => history.extend_from_slice(bytes),
                 Element::Copy { distance, size } => {
                     // A copy may overlap its own output, which then repeats.
-                    let (from, end) = (history.len() - distance, history.len() + size);
+                    let from = history.len() - distance;
+                    let end = history.len() + size;
                     while history.len() < end {
                         history.extend_from_within(from..history.len().min(from + end - history.len()));
                     }

@@ -191,7 +191,9 @@ fn header_keys_must_be_text() {
 /// Reads a batch to its end, and continues after each undecodable range. Returns the readable offsets, and the ranges
 /// as start, end and cause.
 fn read_skipping(batch: &Bytes) -> (Vec<u64>, Vec<(u64, u64, String)>) {
-    let (mut reader, mut read, mut skipped) = (RecordReader::new(batch.clone(), 0, LIMITS), Vec::new(), Vec::new());
+    let mut reader = RecordReader::new(batch.clone(), 0, LIMITS);
+    let mut read = Vec::new();
+    let mut skipped = Vec::new();
     loop {
         match reader.read(|_| true) {
             ReadStep::Record { offset, .. } => read.push(offset),

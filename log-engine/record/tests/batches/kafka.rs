@@ -163,7 +163,8 @@ fn decompressed_by_kafka(batch: &Bytes, compression: Compression) -> Bytes {
 /// All headers of all records, in order. Also checks that no bytes are left over. The map of `kafka-protocol` cannot show this.
 fn headers_on_the_wire(mut records: Bytes) -> Vec<Vec<Header>> {
     fn varint(bytes: &mut Bytes) -> i64 {
-        let (mut raw, mut shift) = (0u64, 0);
+        let mut raw = 0u64;
+        let mut shift = 0;
         loop {
             let byte = bytes.get_u8();
             raw |= u64::from(byte & 0x7f) << shift;
@@ -318,7 +319,8 @@ proptest! {
         let mut batch = BytesMut::new();
         written_by_kafka(&mut batch, &content);
         let batch = restamped(&batch.freeze(), base_offset, leader_epoch);
-        (content.base_offset, content.leader_epoch) = (base_offset, leader_epoch);
+        content.base_offset = base_offset;
+        content.leader_epoch = leader_epoch;
         let set = RecordBatchDecoder::decode(&mut batch.clone()).unwrap();
         prop_assert_eq!(set.records, kafka_records(&content));
         prop_assert_eq!((&batch[17..]).get_u32(), crc32c_by_bits(&batch[21..]));

@@ -240,7 +240,8 @@ fn compaction_keeps_the_codec_of_every_client() {
     {
         let batch = Bytes::from(std::fs::read(&file).unwrap());
         let [thinned] = retained(&batch, |position| position != 1).try_into().unwrap();
-        let (all, codec) = (decode(batch.clone()), BatchHeader::parse(&thinned).unwrap().compression);
+        let all = decode(batch.clone());
+        let codec = BatchHeader::parse(&thinned).unwrap().compression;
         assert_eq!(decode(thinned), [all[0].clone(), all[2].clone()], "{file:?}");
         assert_eq!(codec, BatchHeader::parse(&batch).unwrap().compression, "{file:?}");
         codecs.insert(codec);

@@ -56,7 +56,9 @@ impl Journal {
     }
 
     fn replace_file(&mut self) -> io::Result<()> {
-        let (vfs, new, salt) = (self.admission.vfs.clone(), unfinished(&self.path), random());
+        let vfs = self.admission.vfs.clone();
+        let new = unfinished(&self.path);
+        let salt = random();
         remove_if_present(&*vfs, &new).map_err(at(&new))?;
         let file = create_file(&*vfs, &new, salt)?;
         let directory = self.path.parent().unwrap_or(&self.admission.root);
@@ -65,9 +67,12 @@ impl Journal {
             self.fail(&error);
             return Err(at(&self.path)(error));
         }
-        (self.file, self.salt) = (file, salt);
+        self.file = file;
+        self.salt = salt;
         self.regions.fill(0);
-        (self.region, self.position, self.written_to) = (0, PAGE, PAGE);
+        self.region = 0;
+        self.position = PAGE;
+        self.written_to = PAGE;
         self.recorded_needed_from = self.next;
         *self.status().contents() = Default::default();
         Ok(())

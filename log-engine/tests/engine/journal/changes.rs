@@ -64,7 +64,8 @@ fn who_wants_no_journal_any_more_puts_it_back_first() {
 fn a_journal_can_come_and_go_with_a_crash_each_time() {
     let mut fixture = Fixture::closed(1 << 20);
     fixture.open().unwrap();
-    let (mut frames, journal) = (Vec::new(), Path::new(JOURNAL));
+    let mut frames = Vec::new();
+    let journal = Path::new(JOURNAL);
     for turn in 1..9_u64 {
         frames.extend(fixture.append_batches(turn, turn % 5 + 1));
         fixture.disk.power_cut(if turn % 3 == 0 { PowerCut::KeepAll } else { PowerCut::LoseAll });
@@ -117,7 +118,8 @@ fn a_log_that_is_restarted_from_a_snapshot_is_the_old_or_the_new_one_after_each_
             let mut crashed = Fixture { disk: disk.fork(), journaled: true, ..Fixture::closed(1 << 20) };
             crashed.options.must_exist = true;
             crashed.power_cut_and_open(cut).unwrap();
-            let (found, next) = (crashed.log().start(), crashed.log().next_index());
+            let found = crashed.log().start();
+            let next = crashed.log().next_index();
             let context = format!("{cut:?} after {length} operations: {found:?}, {next}");
             assert!(found == start && next >= if done == 3 { 48 } else { 40 } || done < 2 && next <= 3, "{context}");
             assert!(done != 1 || next >= 3, "{context}");

@@ -31,7 +31,8 @@ fn a_write_enters_the_journal_only_after_the_sync_before_it_has_succeeded() {
         node.disk.close_syncs();
         let first = node.append(0, &large());
         node.disk.wait_for_sync();
-        let (second, other) = (node.append(0, "second"), node.append(1, "other"));
+        let second = node.append(0, "second");
+        let other = node.append(1, "other");
         until("the other log has its round", || node.journal_holds("other") || node.journal_holds("second"));
         assert!(!node.journal_holds("second"));
         if !succeeds {

@@ -102,7 +102,8 @@ impl Node {
 
     /// The power fails, and the node starts again.
     fn restart(self) -> Self {
-        let (logs, writer_threads) = (self.logs.len(), self.writer_threads);
+        let logs = self.logs.len();
+        let writer_threads = self.writer_threads;
         let mut node = Self::begin(&self.crash(), writer_threads);
         node.logs = (0..logs).map(|number| node.open(number, false).unwrap()).collect();
         node

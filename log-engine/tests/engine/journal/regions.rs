@@ -42,7 +42,8 @@ fn full() -> Node {
 fn a_region_is_used_again_only_after_a_synced_round_has_said_that_it_is_not_needed() {
     let node = full();
     node.disk.record();
-    let (mut acknowledged, begun) = (6, Instant::now());
+    let mut acknowledged = 6;
+    let begun = Instant::now();
     // While the first region is not settled, the log syncs its own file.
     while round(&node.disk, 1)[0] == 1 {
         wait(&node.append(0, &"again ".repeat(500))).unwrap();

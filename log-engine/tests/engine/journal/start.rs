@@ -131,7 +131,8 @@ fn change_format_of_frame(disk: &Disk) {
     disk.damage(&files(disk)[0], |bytes| {
         let round = &mut bytes[4_096..];
         let number = |at: usize, round: &[u8]| u32::from_le_bytes(round[at..][..4].try_into().unwrap()) as usize;
-        let (size, path) = (number(32, round), number(48 + 16, round));
+        let size = number(32, round);
+        let path = number(48 + 16, round);
         let frame = 48 + 24 + path;
         round[frame + 2] = 9;
         let checksum = crc32c::crc32c_append(salt, &round[frame..][..FRAME_HEADER_SIZE - 4]);
@@ -165,7 +166,8 @@ fn a_damaged_or_missing_journal_is_refused_and_nothing_is_changed() {
     let node = Node::new(2);
     (0..3).for_each(|_| wait(&node.append(0, "entry")).unwrap());
     let disk = node.crash();
-    let (journal, current) = (&files(&disk)[0], Path::new(JOURNAL).join("current"));
+    let journal = &files(&disk)[0];
+    let current = Path::new(JOURNAL).join("current");
     let check = |damage: &dyn Fn(&Disk)| {
         let disk = disk.fork();
         damage(&disk);

@@ -27,7 +27,8 @@ type Change<'a> = Box<dyn Fn(&Fixture) + 'a>;
 
 /// Ways to remove segment 2 or a part of it, each with the entries that stay.
 fn changes(twin: &Twin) -> Vec<(Change<'_>, Vec<Frame>)> {
-    let (segment, next) = (twin.finished()[2], twin.finished()[3]);
+    let segment = twin.finished()[2];
+    let next = twin.finished()[3];
     let base = segment.base_index;
     let kept = |range: std::ops::Range<u64>| twin.model.frames()[range.start as usize..range.end as usize].to_vec();
     vec![

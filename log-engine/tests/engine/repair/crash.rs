@@ -35,7 +35,8 @@ fn file(disk: &Disk) -> Option<Vec<u8>> {
 /// The log on a disk, opened by another process.
 fn reopened(disk: &Disk, context: &str) -> Fixture {
     let mut fixture = Fixture::closed(1_400);
-    (fixture.engine, fixture.disk) = (shared_engine(0), disk.fork());
+    fixture.engine = shared_engine(0);
+    fixture.disk = disk.fork();
     fixture.options.settled_through = Some(29);
     fixture.open().unwrap_or_else(|error| panic!("{context}: {error}"));
     fixture
@@ -52,14 +53,16 @@ fn a_crash_after_any_operation_leaves_the_damaged_or_the_repaired_file_whole() {
         let fixture = twin.damaged(damage);
         // Wait for the background work of the open itself.
         fixture.barrier();
-        let (damaged, others) = (file(&fixture.disk), fixture.disk.contents().len());
+        let damaged = file(&fixture.disk);
+        let others = fixture.disk.contents().len();
         fixture.disk.record();
         twin.repair(&fixture, SEGMENT).unwrap();
         fixture.barrier();
         let repaired = file(&fixture.disk);
         let journal = fixture.disk.stop_recording();
         assert!(journal.len() > 8 && others > 10, "{} operations", journal.len());
-        let (mut as_before, mut as_after) = (0, 0);
+        let mut as_before = 0;
+        let mut as_after = 0;
         for (length, disk) in journal.prefixes() {
             let seeds = (0..6).map(|seed| PowerCut::Any(seed + 6 * length as u64));
             for cut in [None, Some(PowerCut::LoseAll), Some(PowerCut::KeepAll)].into_iter().chain(seeds.map(Some)) {
@@ -102,7 +105,8 @@ fn what_a_repair_has_reported_is_on_stable_storage() {
 #[test]
 fn a_failure_of_the_disk_at_any_operation_leaves_the_log_as_it_was() {
     let twin = Twin::new();
-    let (mut failed, mut unharmed) = (0, 0);
+    let mut failed = 0;
+    let mut unharmed = 0;
     for damage in damages(&twin) {
         for kind in OperationKind::ALL {
             for occurrence in 0.. {
@@ -116,7 +120,8 @@ fn a_failure_of_the_disk_at_any_operation_leaves_the_log_as_it_was() {
                     result.unwrap();
                     break;
                 }
-                (failed, unharmed) = (failed + u32::from(result.is_err()), unharmed + u32::from(result.is_ok()));
+                failed += u32::from(result.is_err());
+                unharmed += u32::from(result.is_ok());
                 assert!(fixture.log().failure().is_none(), "{context}");
                 // A temporary index file may be left. It does no harm.
                 let left = unfinished(&fixture.disk).iter().any(|path| path.to_string_lossy().ends_with(".log.new"));
@@ -147,7 +152,8 @@ fn after_no_crash_an_index_of_the_damaged_file_is_used_with_the_repaired_one() {
             disk.power_cut(cut);
             if disk.paths().contains(&segment_path(0)) {
                 let mut again = Fixture::closed(100_000);
-                (again.engine, again.disk) = (shared_engine(0), disk);
+                again.engine = shared_engine(0);
+                again.disk = disk;
                 again.options.settled_through = Some(entries.len() as u64 - 1);
                 again.open().unwrap();
                 super::check_all_reads(&again, &entries);

@@ -37,7 +37,8 @@ fn a_damaged_payload_is_restored_to_the_byte() {
 #[test]
 fn damaged_headers_and_stretches_are_rebuilt() {
     let twin = Twin::new();
-    let (mut cases, mut with_local_frames) = (0, 0);
+    let mut cases = 0;
+    let mut with_local_frames = 0;
     for segment in twin.finished().into_iter().skip(1) {
         let frames = twin.frames(segment.number);
         for (first, frame) in frames.iter().enumerate() {

@@ -17,7 +17,9 @@ fn what_lies_before_the_start_of_the_log_stays_lost_and_is_not_asked_for() {
     let places = twin.frames(2);
     let place =
         |index: u64| places.iter().find(|frame| frame.header.index == index && frame.header.kind.is_entry()).unwrap();
-    let (first, second, third) = (place(start - 2), place(start - 1), place(start));
+    let first = place(start - 2);
+    let second = place(start - 1);
+    let third = place(start);
     let damages: [&dyn Fn(&Disk); 5] = [
         &|disk| disk.lose(&segment_path(2)),
         &|disk| wipe(disk, 2, second.position + 9..third.position + 40),
@@ -147,7 +149,8 @@ fn a_segment_whose_predecessor_was_trimmed_away_is_rebuilt_as_the_first() {
         fixture.barrier();
         // Also for a recovery that starts at this segment.
         let mut again = Fixture::closed(1_400);
-        (again.engine, again.disk) = (shared_engine(0), fixture.disk.fork());
+        again.engine = shared_engine(0);
+        again.disk = fixture.disk.fork();
         let newer = |path: &&std::path::PathBuf| {
             path.extension().is_some_and(|name| name == "checkpoint") && **path > segment_path(4)
         };

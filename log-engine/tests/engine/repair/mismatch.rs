@@ -12,7 +12,8 @@ use crate::support::{Fixture, batch, command, segment_path};
 #[track_caller]
 fn refuse(twin: &Twin, fixture: &Fixture, segment: u64, change: impl Fn(&mut Vec<Frame>)) -> RepairError {
     let _ = fixture.log().scrub();
-    let (before, holes) = (fixture.disk.contents(), fixture.log().holes());
+    let before = fixture.disk.contents();
+    let holes = fixture.log().holes();
     let mut peer = twin.peer();
     let error = fixture.log().repair(segment, &mut |indexes| {
         let mut frames = peer(indexes)?;

@@ -31,11 +31,13 @@ impl Twin {
 
     /// A log with these accepted batches, by term, log index and offset.
     fn with(accepted: impl Fn(u64, u64, u64) -> Frame) -> Self {
-        let (mut fixture, mut model) = (Fixture::closed(1_400), Model::default());
+        let mut fixture = Fixture::closed(1_400);
+        let mut model = Model::default();
         fixture.engine = shared_engine(0);
         fixture.open().unwrap();
         for index in 0..30_u64 {
-            let (offset, term) = (model.end_offset(), 1 + index / 8);
+            let offset = model.end_offset();
+            let term = 1 + index / 8;
             let frame = match index % 5 {
                 1 => command(term, index, offset, "a command of odd size"),
                 3 => batch(term, index, offset, 1, false),
@@ -112,7 +114,8 @@ impl Twin {
         // Recover once by scanning all segments, and once from a checkpoint before the repaired segment.
         for keep in [0, 2] {
             let mut again = Fixture::closed(1_400);
-            (again.engine, again.disk) = (shared_engine(0), fixture.disk.fork());
+            again.engine = shared_engine(0);
+            again.disk = fixture.disk.fork();
             again.options.settled_through = Some(29);
             let paths = again.disk.paths();
             let is_checkpoint = |path: &&PathBuf| path.extension().is_some_and(|name| name == "checkpoint");
@@ -185,7 +188,8 @@ fn with_votes_between() -> (Fixture, Vec<Frame>) {
 /// Reads each entry by log index, offset and time.
 fn check_all_reads(fixture: &Fixture, entries: &[Frame]) {
     for frame in entries {
-        let (index, time_ms) = (frame.index, frame.leader_time_ms);
+        let index = frame.index;
+        let time_ms = frame.leader_time_ms;
         for start in [ReadStart::Index(index), ReadStart::Offset(2 * index), ReadStart::Time(time_ms)] {
             let (found, _) = fixture.read(start, u64::MAX, 1).unwrap();
             assert_eq!(image(&found[0]), image(frame), "{start:?}");

@@ -276,7 +276,8 @@ impl Fixture {
 
     /// Appends batches of two records and then of one term at the end.
     pub(crate) fn append_batches(&self, term: u64, count: u64) -> Vec<Frame> {
-        let (index, offset) = (self.log().next_index(), self.log().end_offset());
+        let index = self.log().next_index();
+        let offset = self.log().end_offset();
         let frames: Vec<Frame> = (0..count).map(|at| batch(term, index + at, offset + 2 * at, 2, true)).collect();
         self.append(frames.clone()).unwrap();
         frames

@@ -85,7 +85,8 @@ impl Model {
     pub(crate) fn acknowledge(&mut self) {
         let mut newest = self.newest().clone();
         newest.acknowledged = newest.frames.len();
-        (self.pasts, self.vote_acknowledged) = (vec![newest], self.vote_asked);
+        self.pasts = vec![newest];
+        self.vote_acknowledged = self.vote_asked;
         self.starts = [self.start() as u64].into();
     }
 
@@ -122,7 +123,8 @@ impl Model {
         assert!(log.holes().is_empty(), "{context}: {:?}", log.holes());
         self.pasts = vec![Past { acknowledged: end, frames }];
         // Terms that were lost are used again. The model compares votes by their terms only.
-        (self.vote_acknowledged, self.vote_asked) = (vote, vote);
+        self.vote_acknowledged = vote;
+        self.vote_asked = vote;
         self.starts = [start].into();
     }
 }

@@ -83,7 +83,8 @@ fn what_the_cluster_does_by_itself_has_no_record() {
     create_user(&mut state, 2);
     create_topic(&mut state, "orders", 3);
     let topic = state.topics().next().unwrap();
-    let (topic, name) = (topic.id, topic.name.clone());
+    let name = topic.name.clone();
+    let topic = topic.id;
     let alteration = TopicAlteration { partitions: Some(2), ..TopicAlteration::default() };
     state.apply(&MetadataCommand::AlterTopic { topic, name, alteration, live: Vec::new() }, 4);
     assert_eq!(waiting(&state), [2, 3]);

@@ -41,7 +41,8 @@ fn a_move_goes_through_all_steps_and_ends_with_the_new_replica_in_the_old_ones_p
     let before = nodes(&state, wanted.partition);
     assert_eq!((start(&mut state, &[wanted]), start(&mut state, &[wanted])), (1, 0), "one move a partition");
     let first = *state.move_of(wanted.partition).unwrap();
-    let (add, drop) = (first.add.unwrap(), first.drop.unwrap());
+    let add = first.add.unwrap();
+    let drop = first.drop.unwrap();
     assert_eq!((first.step, add.node, drop.node), (MoveStep::Adding, NodeId(4), NodeId(2)));
     assert!(state.topics().all(|topic| topic.partitions.iter().flatten().all(|known| known.replica < add.replica)));
     for step in [MoveStep::CatchingUp, MoveStep::Switching] {
@@ -190,7 +191,8 @@ fn a_replica_is_replaced_on_its_own_node() {
     let wanted = change(topic, 0, Some(2), Some(2));
     assert_eq!(start(&mut state, &[wanted]), 1);
     let first = *state.move_of(wanted.partition).unwrap();
-    let (add, drop) = (first.add.unwrap(), first.drop.unwrap());
+    let add = first.add.unwrap();
+    let drop = first.drop.unwrap();
     assert!(add.node == drop.node && add.replica != drop.replica);
     assert_eq!(state.planned().iter().find(|placed| placed.partition == wanted.partition).unwrap().nodes.len(), 3);
     while let Some(row) = state.move_of(wanted.partition).copied() {

@@ -116,7 +116,8 @@ fn the_level_rises_once_all_nodes_understand_it_and_then_older_builds_are_refuse
             MetadataCommand::RegisterNode { node: NodeId(id), metadata_replica: ReplicaId(id), place, levels };
         state.apply(&command, 5).0
     };
-    let (older, newer) = (Levels { min: 1, max: 1 }, Levels { min: 1, max: 3 });
+    let older = Levels { min: 1, max: 1 };
+    let newer = Levels { min: 1, max: 3 };
     register(&mut state, 3, older);
     let raise = |state: &mut MetadataState, level| state.apply(&MetadataCommand::RaiseLevel { level }, 6).0;
     for id in 1..=2 {
@@ -152,10 +153,11 @@ fn the_level_rises_once_all_nodes_understand_it_and_then_older_builds_are_refuse
 
 #[test]
 fn tombstones_are_forgotten_when_their_node_says_so_or_goes() {
-    let (mut state, ids) = (three_nodes(), |state: &MetadataState| {
+    let mut state = three_nodes();
+    let ids = |state: &MetadataState| {
         let all = (1..=4).flat_map(|node| state.tombstones_of(NodeId(node)).map(|t| t.replica).collect::<Vec<_>>());
         all.collect::<Vec<_>>()
-    });
+    };
     let MetadataReply::TopicCreated { topic } = create(&mut state, "orders", 3) else { panic!("created") };
     state.apply(&MetadataCommand::DeleteTopic { topic, name: TopicName::parse("orders").unwrap() }, 10);
     assert_eq!(ids(&state).len(), 9);

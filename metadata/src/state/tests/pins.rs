@@ -22,7 +22,8 @@ fn orders() -> TopicName {
 fn reassign(state: &mut MetadataState, targets: &[(u32, &[u64])]) -> Result<(), String> {
     let target = |nodes: &[u64]| (!nodes.is_empty()).then(|| nodes.iter().copied().map(NodeId).collect());
     let targets = targets.iter().map(|(index, nodes)| (*index, target(nodes))).collect();
-    let (mut stored, before) = (state.clone(), state.clone());
+    let mut stored = state.clone();
+    let before = state.clone();
     let (reply, rows) = state.apply(&MetadataCommand::Reassign { topic: TOPIC, name: orders(), targets }, 30);
     stored.load(rows);
     assert_eq!((&stored, &MetadataState::decode(&state.encode()).unwrap()), (&*state, &*state));

@@ -99,8 +99,10 @@ fn below_their_level_options_work_only_if_they_need_no_row() {
 
 #[test]
 fn a_compacted_topic_has_a_size_limit_only_if_one_was_chosen() {
-    let (compact, unchanged) = (set("cleanup.policy", "compact,delete"), TopicAlteration::default);
-    let (default, none) = (TopicConfig::default().retention_bytes, TopicOptionChanges::new());
+    let compact = set("cleanup.policy", "compact,delete");
+    let unchanged = TopicAlteration::default;
+    let default = TopicConfig::default().retention_bytes;
+    let none = TopicOptionChanges::new();
     let limit = |state: &MetadataState| state.topic(TOPIC).unwrap().config.retention_bytes;
     for (at_creation, later, expected) in [
         (&compact, &none, None),

@@ -197,7 +197,8 @@ impl UserChange {
                 match state.credential(login).filter(|known| known.name.as_str() == PASSWORD) {
                     None => refuse(NOT_BY_PASSWORD),
                     Some(known) => {
-                        let (verifiers, created_at_ms) = (verifiers.clone(), *created_at_ms);
+                        let verifiers = verifiers.clone();
+                        let created_at_ms = *created_at_ms;
                         let password = Credential { verifiers, created_at_ms, ..known.clone() };
                         set_credential(state, &login.user, &password, true)
                     }

@@ -97,7 +97,8 @@ mod tests {
     #[test]
     fn missing_numbers_are_those_of_the_default_except_for_anonymous() {
         let mut state = MetadataState::default();
-        let (anna, nobody) = (Name::parse("anna").unwrap(), Name::parse(ANONYMOUS).unwrap());
+        let anna = Name::parse("anna").unwrap();
+        let nobody = Name::parse(ANONYMOUS).unwrap();
         change(&mut state, UserChange::Create { user: anna.clone(), grants: Vec::new(), password: None }).unwrap();
         assert!(state.quota(&anna).is_empty());
         set(&mut state, QuotaOf::Default, &[(QuotaKind::In, Some(1)), (QuotaKind::Out, Some(2))]).unwrap();

@@ -145,7 +145,8 @@ fn nobody_locks_out_himself_or_all_others() {
     cluster.change("bob", UserChange::Open).unwrap();
     cluster.change("", revoke("bob")).unwrap();
     assert!(cluster.change("", UserChange::Close).is_err());
-    let (by, change) = (Identity::Owner, UserChange::Close);
+    let by = Identity::Owner;
+    let change = UserChange::Close;
     let reply = cluster.state.apply(&MetadataCommand::ChangeUsers(ChangeUsers { by, change }), 99).0;
     assert_eq!((reply, cluster.state.is_open()), (MetadataReply::UsersChanged, false), "the owner can come back");
 }

@@ -27,7 +27,8 @@ pub const KAFKA_LEAVE_MAX: Duration = Duration::from_secs(25);
 pub async fn until_revoked(cluster: &Cluster, access: &Access) -> String {
     loop {
         let login = access.login();
-        let (identity, key) = (access.identity(), access.named_certificate_key());
+        let identity = access.identity();
+        let key = access.named_certificate_key();
         tokio::select! {
             reason = until_invalid(cluster, &identity, key) => return reason,
             () = login => {}

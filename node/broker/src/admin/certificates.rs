@@ -116,7 +116,9 @@ pub async fn change_authority(
         Decision::Done => present.cloned(),
         Decision::Set(authority) => authority,
         Decision::Make => {
-            let (cluster, revision, now_ms) = (member.identity.cluster, row.revision + 1, member.clock.now_ms());
+            let cluster = member.identity.cluster;
+            let revision = row.revision + 1;
+            let now_ms = member.clock.now_ms();
             let made = match present {
                 Some(present) => make_successor(cluster, revision, now_ms, present),
                 None => make_authority(cluster, revision, now_ms),
@@ -138,7 +140,8 @@ mod tests {
     fn a_repeated_change_is_idempotent_and_an_outdated_one_is_rejected() {
         let authority = |number: u8| Authority { certificate: vec![number], key: vec![number], former: None };
         let named = |number: u8| Fingerprint::of(&[number]);
-        let (one, former) = (authority(1), FormerAuthority { certificate: vec![1], successor: vec![12] });
+        let one = authority(1);
+        let former = FormerAuthority { certificate: vec![1], successor: vec![12] };
         let two = Authority { former: Some(former), ..authority(2) };
         let replace = |number| AuthorityChange::Replace { present: Some(named(number)) };
         assert_eq!(decide(Some(&one), replace(1)), Ok(Decision::Make));

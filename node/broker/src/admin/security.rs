@@ -34,7 +34,8 @@ pub async fn handle(
     deadline: Instant,
 ) -> Result<SecurityResponse, ApiError> {
     // A Kafka client may have reauthenticated since its session began.
-    let (access, caller) = (&*session.access, &Caller { who: session.access.identity(), ..session.caller.clone() });
+    let access = &*session.access;
+    let caller = &Caller { who: session.access.identity(), ..session.caller.clone() };
     let state = member.metadata.state();
     let change = match request {
         SecurityRequest::Users => return Ok(SecurityResponse::Users(users(&state))),

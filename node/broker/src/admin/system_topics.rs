@@ -52,7 +52,8 @@ mod tests {
 
     #[test]
     fn only_administrators_change_audit_retention_and_nothing_else_can_be_changed() {
-        let (audit, groups) = (TopicName::audit, TopicName::consumer_groups);
+        let audit = TopicName::audit;
+        let groups = TopicName::consumer_groups;
         let keep = |days: u64| {
             move |request: &mut TopicAlteration| {
                 request.retention_time = Some(Some(Duration::from_secs(days * 24 * 60 * 60)));

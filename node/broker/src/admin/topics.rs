@@ -126,8 +126,8 @@ pub async fn topic_alteration(
         alteration = alteration.including(&changes, &config).map_err(|_| errors::system_topic(&name))?;
         system_topics::check(&name, &alteration, access.is_admin(&state))?;
     }
-    let (mut after, mut config) =
-        (state.topic_options(id).clone(), state.topic(id).map(|row| row.config.clone()).unwrap_or_default());
+    let mut after = state.topic_options(id).clone();
+    let mut config = state.topic(id).map(|row| row.config.clone()).unwrap_or_default();
     let is_valid = options.checked().is_ok_and(|changes| after.apply(&changes, &mut config).is_ok());
     if is_valid && after.is_tiered() && !state.topic_options(id).is_tiered() && archive::has_runs(member, id).await {
         return Err(invalid(format!(

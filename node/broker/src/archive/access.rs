@@ -66,7 +66,9 @@ impl ArchiveService {
     }
 
     pub(super) async fn watch_access(self: Arc<Self>, member: Arc<Member>) {
-        let (mut ticks, mut probed_at, mut put_errors) = (every(TICK), None::<Instant>, 0);
+        let mut ticks = every(TICK);
+        let mut probed_at = None::<Instant>;
+        let mut put_errors = 0;
         loop {
             ticks.tick().await;
             let state = member.metadata.state();

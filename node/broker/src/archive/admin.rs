@@ -38,7 +38,8 @@ pub fn verification(report: &Report, is_done: bool) -> ArchiveVerification {
 
 /// Returns the end of a grace period, if points would expire at once because the keep time is shortened or sweeps resume.
 async fn grace_period(member: &Member, keep: Duration) -> Result<Option<i64>, String> {
-    let (state, now_ms) = (member.metadata.state(), member.clock.now_ms());
+    let state = member.metadata.state();
+    let now_ms = member.clock.now_ms();
     let before = match state.archive().schedule {
         Some(schedule) => Some(schedule).filter(|schedule| schedule.keep > keep),
         None => state.archive().former_schedule,
@@ -71,7 +72,8 @@ impl ArchiveService {
                     .await
                     .unwrap_or_else(|_| Err("the archive did not respond in time".to_owned()));
                 let failed = |why| access.audit_failure("archive.enable", "cluster".to_owned(), invalid(why));
-                let (schedule, is_empty) = (Some(ArchiveSchedule { interval, keep }), created.map_err(failed)?);
+                let schedule = Some(ArchiveSchedule { interval, keep });
+                let is_empty = created.map_err(failed)?;
                 if let Some(until_ms) = grace_period(member, keep).await.map_err(invalid)? {
                     execute(member, access, MetadataCommand::Backup(BackupChange::PauseExpiry(until_ms)), deadline)
                         .await?;
@@ -153,7 +155,8 @@ impl ArchiveService {
 
     /// Creates the archive, and checks that all nodes see it. Returns true if it has no point.
     async fn create(self: &Arc<Self>, member: &Arc<Member>) -> Result<bool, String> {
-        let (archive, token) = (own_archive(member)?, rand::random());
+        let archive = own_archive(member)?;
+        let token = rand::random();
         archive.create(token).await.map_err(text)?;
         let nodes: Vec<_> =
             member.metadata.state().nodes().filter(|node| node.leaving.is_none()).map(|node| node.id).collect();
@@ -171,19 +174,23 @@ impl ArchiveService {
         member: &Arc<Member>,
         request: ArchiveRequest,
     ) -> Result<ArchiveStatus, String> {
-        let (term, state) = (led_term(member).ok_or("the metadata leader has changed")?, member.metadata.state());
+        let term = led_term(member).ok_or("the metadata leader has changed")?;
+        let state = member.metadata.state();
         let mut progress = self.progress.lock();
         let progress = progress.enter(term);
         match request {
             ArchiveRequest::Now | ArchiveRequest::Repair => {
                 self.round_requested.notify_one();
                 if state.tracks_backup().is_ok() {
-                    let (service, member, hurry) = (self.clone(), member.clone(), Request::Hurry(progress.round));
+                    let service = self.clone();
+                    let member = member.clone();
+                    let hurry = Request::Hurry(progress.round);
                     tokio::spawn(async move { service.ask_all(&member, &member.reachable_nodes(), hurry).await });
                 }
             }
             ArchiveRequest::Verify { expected } if progress.verification.as_ref().is_none_or(|last| last.is_done) => {
-                let (service, archive) = (self.clone(), own_archive(member)?);
+                let service = self.clone();
+                let archive = own_archive(member)?;
                 progress.verification = Some(ArchiveVerification::default());
                 tokio::spawn(async move {
                     let _turn = service.sweeping.lock().await;

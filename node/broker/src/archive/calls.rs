@@ -200,7 +200,8 @@ impl ArchiveService {
                     Response::Status(self.serve_as_leader(member, request)?.into())
                 }
                 Request::CheckMarker(token) => {
-                    let (archive, node) = (own_archive(member)?, member.identity.node);
+                    let archive = own_archive(member)?;
+                    let node = member.identity.node;
                     match archive.marker().await.map_err(|error| format!("node {node}: {error}"))? {
                         found if found == token => Response::Done,
                         _ => return Err(format!("node {node} has other objects in {}", archive.url())),

@@ -29,7 +29,8 @@ const ADVICE: &str =
 /// # Errors
 /// If it selects none, or several.
 pub async fn only_source(archives: &Archives) -> Result<Archive, String> {
-    let (sources, mut urls) = (archives.sources().await.map_err(text)?, Vec::new());
+    let sources = archives.sources().await.map_err(text)?;
+    let mut urls = Vec::new();
     if let [archive] = &sources[..] {
         return Ok(archive.clone());
     }
@@ -112,7 +113,8 @@ pub async fn plan_for_cluster(archives: &Archives, config: &ArchiveConfig) -> Re
 
 /// Gives a new cluster its topics and users, as the metadata leader. No node serves clients until then.
 pub(super) async fn restore_cluster(member: Arc<Member>) {
-    let (mut ticks, mut last_error) = (every(INTERVAL), String::new());
+    let mut ticks = every(INTERVAL);
+    let mut last_error = String::new();
     let seeds = member.identity.formation().map_or(0, |formation| formation.nodes.len());
     while member.awaits_restore() {
         ticks.tick().await;
@@ -136,7 +138,8 @@ pub(super) async fn restore_cluster(member: Arc<Member>) {
 
 async fn begin(member: &Arc<Member>) -> Result<(), String> {
     let (plan, mut catalog) = plan_for_cluster(archives(member), &member.config.archive).await?;
-    let ((cluster, round), mut earlier) = (plan.point.ok_or("the plan has no point")?, catalog.timelines());
+    let (cluster, round) = plan.point.ok_or("the plan has no point")?;
+    let mut earlier = catalog.timelines();
     let timelines = catalog.topics.iter().zip(&plan.topics);
     let timelines = timelines.map(|(topic, (_, ends))| {
         (topic.id, earlier.remove(&topic.id).unwrap_or_default().restored(rand::random(), ends))
@@ -144,7 +147,8 @@ async fn begin(member: &Arc<Member>) -> Result<(), String> {
     let descent = (cluster, timelines.collect());
     catalog.descend(member.metadata.state().tracks_backup().ok().map(|()| descent));
     catalog.skip_topic_ids(rand::random_range(0..1 << 28));
-    let (source, live) = (RestoreSource { cluster, round }, member.nodes_for_new_partitions().await);
+    let source = RestoreSource { cluster, round };
+    let live = member.nodes_for_new_partitions().await;
     let command = MetadataCommand::RestoreCluster { source, catalog, live };
     let command = with_audit_record(member, (None, String::new()), command);
     if let (MetadataReply::Refused(rejection), _) =

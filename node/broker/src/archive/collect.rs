@@ -102,7 +102,9 @@ impl ArchiveService {
             }
             self.ask(member, node, Request::Upload(round, jobs), UPLOAD_TIMEOUT).await
         };
-        let (mut uploaded, mut failure, mut backlog) = (BTreeMap::new(), None, 0);
+        let mut uploaded = BTreeMap::new();
+        let mut failure = None;
+        let mut backlog = 0;
         for response in join_all(jobs.into_iter().map(upload)).await {
             match response {
                 Ok(Response::Uploaded(tracks, error)) => {

@@ -76,7 +76,8 @@ impl ArchiveService {
         mut new: Vec<PartitionId>,
         deadline: Instant,
     ) -> Cuts {
-        let (mut cuts, mut pause) = (Cuts::new(), ELECTION_PAUSE);
+        let mut cuts = Cuts::new();
+        let mut pause = ELECTION_PAUSE;
         loop {
             for (node, response) in self.ask_all(member, nodes, Request::Cuts).await {
                 if let Response::Cuts(of_node) = response {
@@ -97,7 +98,8 @@ impl ArchiveService {
     /// Returns the first cut without a flaw, or the last attempt. After a flaw, also that of the last round, markers are held
     /// only once all leaders respond again: otherwise commits would wait for the same timeouts in each attempt.
     pub(super) async fn cut(self: &Arc<Self>, member: &Arc<Member>, mut had_flaw: bool) -> Result<ClusterCut, String> {
-        let (earlier, mut attempts) = (member.metadata.state(), 1..CUT_ATTEMPTS);
+        let earlier = member.metadata.state();
+        let mut attempts = 1..CUT_ATTEMPTS;
         loop {
             let mut cut = self.try_cut(member, &earlier, !had_flaw).await?;
             if had_flaw && cut.flaw.is_none() {
@@ -118,7 +120,9 @@ impl ArchiveService {
         earlier: &MetadataState,
         holds: bool,
     ) -> Result<ClusterCut, String> {
-        let (nodes, id, before) = (member.reachable_nodes(), rand::random(), member.metadata.state());
+        let nodes = member.reachable_nodes();
+        let id = rand::random();
+        let before = member.metadata.state();
         let transactions = before.topic_named(&TopicName::transactions()).map(|topic| topic.id);
         let holders = if transactions.is_some() && holds { &nodes[..] } else { &[] };
         let holding = self.ask_all(member, holders, Request::Hold(id)).await;
@@ -150,8 +154,11 @@ impl ArchiveService {
             }
         }
 
-        let (known, state) = (known?, current_state(member).await?);
-        let (catalog, mut partitions, mut flaw) = (state.catalog(), BTreeMap::new(), None);
+        let known = known?;
+        let state = current_state(member).await?;
+        let catalog = state.catalog();
+        let mut partitions = BTreeMap::new();
+        let mut flaw = None;
         if held.len() < partition_count(&state, &TopicName::transactions()) {
             flaw = Some("a transaction coordinator is unavailable, or cannot complete a transaction; see `quorate transaction list`".to_owned());
         }

@@ -44,7 +44,8 @@ impl ArchiveService {
         }
         let point = Box::pin(async {
             loop {
-                let (time_ms, archive) = (self.wait_for_point(member, deadline).await?, own_archive(member)?);
+                let time_ms = self.wait_for_point(member, deadline).await?;
+                let archive = own_archive(member)?;
                 let newest = archive.newest(|_| true, |point| point.is_whole).await.map_err(text)?;
                 let point =
                     newest.filter(|point| point.time_ms >= time_ms).ok_or("this node does not see the new point")?;
@@ -69,7 +70,8 @@ impl ArchiveService {
     async fn wait_for_point(self: &Arc<Self>, member: &Arc<Member>, deadline: Instant) -> Result<i64, String> {
         let mut status = self.ask_leader(member, ArchiveRequest::Now, deadline).await?;
         // A new leader has no point yet, and the fault of its first round may have ended.
-        let (round, is_old) = (status.next_round, status.point.as_ref().is_some_and(|point| point.age > FAILING_AFTER));
+        let round = status.next_round;
+        let is_old = status.point.as_ref().is_some_and(|point| point.age > FAILING_AFTER);
         if let Some(error) = status.error.take_if(|_| is_old) {
             return Err(error);
         }

@@ -75,10 +75,11 @@ impl ArchiveService {
     ) {
         topics.retain(|topic| topic.has_ended);
         let repairs = member.metadata.state().archive().repairs;
-        let (mut known, turns) =
-            (self.progress.lock().former_topics.clone(), topics.len().div_ceil(TOPICS_PER_TURN).max(1) as u64);
+        let mut known = self.progress.lock().former_topics.clone();
+        let turns = topics.len().div_ceil(TOPICS_PER_TURN).max(1) as u64;
         known.intact = topics.iter().map(|topic| topic.id).filter(|id| known.intact.contains(id)).collect();
-        let (reported, mut found) = (known.damaged.as_ref().map(|(id, _)| *id), None);
+        let reported = known.damaged.as_ref().map(|(id, _)| *id);
+        let mut found = None;
         let of_turn = topics.chunks(TOPICS_PER_TURN).nth((turn % turns) as usize).unwrap_or_default();
         let first = topics.iter().find(|topic| Some(topic.id) == reported);
         for topic in first.into_iter().chain(of_turn) {

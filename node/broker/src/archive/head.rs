@@ -62,7 +62,8 @@ impl Head {
     /// Returns the partitions whose tails this round uploads again, and whether its point is then full. A full point thus needs
     /// few earlier packs, if any. An idle cluster writes one too, so that deleted records can expire.
     pub(super) fn renewals(&mut self, time_ms: i64, keep: Duration) -> (BTreeSet<PartitionId>, bool) {
-        let (mut renewed, from) = (BTreeSet::new(), self.renews_from.take());
+        let mut renewed = BTreeSet::new();
+        let from = self.renews_from.take();
         let Some(newest) = &self.snapshot else { return (renewed, true) };
         let is_old = Duration::from_millis(time_ms.abs_diff(newest.full.time_ms)) >= FULL_INTERVAL_MAX.min(keep);
         if newest.depth + 1 < FULL_EVERY_POINTS && !(is_old && newest.first_round() < newest.name.round) {
@@ -97,8 +98,8 @@ impl Head {
                         .iter()
                         .skip_while(|chunk| !error.object().is_some_and(|url| url.contains(&chunk.name.text())))
                         .nth(1);
-                    let (index, end) =
-                        (partition.index, next.map_or(needs.track.chain.end.offset, |next| next.name.offset));
+                    let index = partition.index;
+                    let end = next.map_or(needs.track.chain.end.offset, |next| next.name.offset);
                     let place = |topic: &TopicRow| {
                         format!("{error} (topic {}, partition {index}, before offset {end})", topic.name)
                     };

@@ -72,19 +72,17 @@ pub struct ArchiveService {
 
 impl ArchiveService {
     pub(crate) fn new(groups: Arc<Coordinators>, transactions: Arc<TransactionService>) -> Arc<Self> {
-        let (uploading, sweeping, paid_until, progress, round_requested, hurried, downloads, reported) =
-            Default::default();
         Arc::new(Self {
             groups,
             transactions,
-            uploading,
-            sweeping,
-            paid_until,
-            progress,
-            round_requested,
-            hurried,
-            downloads,
-            reported,
+            uploading: Default::default(),
+            sweeping: Default::default(),
+            paid_until: Default::default(),
+            progress: Default::default(),
+            round_requested: Default::default(),
+            hurried: Default::default(),
+            downloads: Default::default(),
+            reported: Default::default(),
         })
     }
 

@@ -102,7 +102,8 @@ impl ArchiveService {
         topic: Option<TopicId>,
         groups: &mut Vec<RestoredOffsets>,
     ) -> Result<(), ApiError> {
-        let (all, mut result) = (std::mem::take(groups), Ok(()));
+        let all = std::mem::take(groups);
+        let mut result = Ok(());
         for some in all.chunks(COMMITTED_AT_ONCE) {
             let responses =
                 self.ask_all(member, &member.reachable_nodes(), Request::Commit(topic, some.to_vec())).await;
@@ -128,10 +129,12 @@ impl ArchiveService {
     /// Commits the offsets that restored topics wait for, as the metadata leader. Nobody can read these topics yet, so the next
     /// leader may repeat that.
     pub(super) async fn restore_offsets(self: Arc<Self>, member: Arc<Member>) {
-        let (mut ticks, mut left) = (every(INTERVAL), BTreeMap::new());
+        let mut ticks = every(INTERVAL);
+        let mut left = BTreeMap::new();
         loop {
             ticks.tick().await;
-            let (state, mut failure) = (member.metadata.state(), None);
+            let state = member.metadata.state();
+            let mut failure = None;
             let is_waiting =
                 |topic: &TopicId| state.backup().awaiting_offsets.contains(topic) && led_term(&member).is_some();
             left.retain(|topic, _| is_waiting(topic));

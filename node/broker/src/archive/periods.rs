@@ -21,13 +21,21 @@ pub async fn periods(
     archive: &Archive,
     name: Option<&TopicName>,
 ) -> Result<Vec<RestorePeriod>, ArchiveError> {
-    let (topics, kept, mut periods) = (archive.lifetimes(topics_of, None).await?, archive.kept().await?, Vec::new());
+    let topics = archive.lifetimes(topics_of, None).await?;
+    let kept = archive.kept().await?;
+    let mut periods = Vec::new();
     let mut add = |topic: Option<&Lifetime>, points: &[PointName]| {
         for run in points.chunk_by(|a, b| a.is_whole == b.is_whole && a.round == b.previous) {
-            let (mut period, first, last) = (RestorePeriod::default(), run[0], run[run.len() - 1]);
-            (period.location, period.topic) = (archive.url(), topic.map(|topic| (topic.name.clone(), topic.id)));
-            (period.has_ended, period.is_whole) = (topic.is_some_and(|topic| topic.has_ended), first.is_whole);
-            (period.first_ms, period.last_ms, period.points) = (first.time_ms, last.time_ms, run.len() as u64);
+            let mut period = RestorePeriod::default();
+            let first = run[0];
+            let last = run[run.len() - 1];
+            period.location = archive.url();
+            period.topic = topic.map(|topic| (topic.name.clone(), topic.id));
+            period.has_ended = topic.is_some_and(|topic| topic.has_ended);
+            period.is_whole = first.is_whole;
+            period.first_ms = first.time_ms;
+            period.last_ms = last.time_ms;
+            period.points = run.len() as u64;
             periods.push((period, [last, first]));
         }
     };
@@ -46,8 +54,8 @@ pub async fn periods(
             match archives.check_objects(archive, point, is_wanted, None).await {
                 // It may have expired meanwhile.
                 Err(error) if archive.horizon().await? <= point.round => {
-                    let (time, action) =
-                        (moment::format(point.time_ms), if error.is_damage() { "restored" } else { "checked" });
+                    let time = moment::format(point.time_ms);
+                    let action = if error.is_damage() { "restored" } else { "checked" };
                     period.damage = Some(format!("the point of {time} cannot be {action}: {error}"));
                     break;
                 }
@@ -65,7 +73,9 @@ pub async fn periods(
 pub async fn periods_of_cluster(member: &Arc<Member>, name: Option<TopicName>) -> Result<Vec<RestorePeriod>, ApiError> {
     // The points must be listed without a majority, too.
     member.refresh_metadata(CALL_TIMEOUT).await;
-    let (state, own, mut all) = (member.metadata.state(), member.identity.cluster, Vec::new());
+    let state = member.metadata.state();
+    let own = member.identity.cluster;
+    let mut all = Vec::new();
     for cluster in state.archived_clusters(own).into_iter().rev() {
         let found = if cluster == own {
             Ok(own_archive(member).map_err(invalid)?)

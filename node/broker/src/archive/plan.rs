@@ -61,11 +61,15 @@ pub(super) async fn plan(
     let names: BTreeMap<_, _> = topics.iter().map(|topic| (topic.id, &topic.name)).collect();
     let is_wanted = |partition: PartitionId| names.contains_key(&partition.topic);
     let inventory = archives.inventory(archive, (&snapshot.contents.tracks, &snapshot.pieces), is_wanted).await?;
-    let (mut plan, mut problems, point) = (RestorePlan::default(), Vec::new(), snapshot.name);
-    (plan.location, plan.point, plan.hash) =
-        (archive.url(), Some((archive.cluster, point.round)), snapshot.hash.to_string());
-    (plan.time_ms, plan.is_whole, plan.bytes) =
-        (point.time_ms, point.is_whole, inventory.values().map(Needs::bytes).sum());
+    let mut plan = RestorePlan::default();
+    let mut problems = Vec::new();
+    let point = snapshot.name;
+    plan.location = archive.url();
+    plan.point = Some((archive.cluster, point.round));
+    plan.hash = snapshot.hash.to_string();
+    plan.time_ms = point.time_ms;
+    plan.is_whole = point.is_whole;
+    plan.bytes = inventory.values().map(Needs::bytes).sum();
     if !point.is_whole {
         plan.warnings.push(
             "the point is partial: some partitions may be older than its time, and a transaction may be incomplete"

@@ -59,7 +59,8 @@ impl ArchiveService {
         let mut ticks = every(INTERVAL);
         loop {
             ticks.tick().await;
-            let (state, mut by_source) = (member.metadata.state(), BTreeMap::<_, Vec<Job>>::new());
+            let state = member.metadata.state();
+            let mut by_source = BTreeMap::<_, Vec<Job>>::new();
             self.downloads.lock().retain(|partition, _| state.restores().any(|row| row.topic == partition.topic));
             for (partition, record) in member.replicas.restoring() {
                 match state.restore_of(record.replica, partition) {
@@ -71,7 +72,8 @@ impl ArchiveService {
                     None => end(&member, partition, &record).await,
                 }
             }
-            let (mut failure, mut topics) = (None, BTreeSet::new());
+            let mut failure = None;
+            let mut topics = BTreeSet::new();
             for (source, jobs) in by_source {
                 let partitions: BTreeSet<_> = jobs.iter().map(|job| job.partition).collect();
                 if let Err(why) = self.restore_from(&member, source, jobs).await {
@@ -94,10 +96,10 @@ impl ArchiveService {
         source: RestoreSource,
         mut jobs: Vec<Job>,
     ) -> Result<(), String> {
-        let (archive, wanted): (_, BTreeSet<_>) =
-            (archive_of(member, source.cluster).await?, jobs.iter().map(Job::archived_as).collect());
-        let (point, is_wanted) =
-            (archive.point_of(source.round).await.map_err(text)?, |partition| wanted.contains(&partition));
+        let archive = archive_of(member, source.cluster).await?;
+        let wanted: BTreeSet<_> = jobs.iter().map(Job::archived_as).collect();
+        let point = archive.point_of(source.round).await.map_err(text)?;
+        let is_wanted = |partition| wanted.contains(&partition);
         let snapshot = archive.snapshot(point, is_wanted).await.map_err(text)?;
         let inventory = archives(member)
             .inventory(&archive, (&snapshot.contents.tracks, &snapshot.pieces), is_wanted)
@@ -111,7 +113,8 @@ impl ArchiveService {
         let mut result = Ok(());
         for jobs in groups_of(&jobs, PIECES_BYTES_MAX, |job| needs_of(job).map_or(0, Needs::tail_bytes)) {
             let pieces = jobs.iter().filter_map(needs_of).flat_map(|needs| needs.pieces.iter().copied()).collect();
-            let (pieces, mut builds) = (archive.pieces(pieces).await.map_err(text)?, Vec::new());
+            let pieces = archive.pieces(pieces).await.map_err(text)?;
+            let mut builds = Vec::new();
             for job in jobs {
                 builds.push(job.run((self, member), &snapshot, needs_of(job), &pieces));
             }
@@ -145,7 +148,8 @@ impl Job {
     ) -> Result<(), String> {
         let members = self.row.replicas.get(self.partition.index as usize).into_iter().flatten();
         let members = members.map(|placed| (placed.replica, placed.node)).collect();
-        let (environment, record) = (member.replicas.environment().clone(), self.record.clone());
+        let environment = member.replicas.environment().clone();
+        let record = self.record.clone();
         let last_term = needs.map_or(0, |needs| needs.track.end.term);
         let open = tokio::task::spawn_blocking(move || LogRestore::open(&environment, &record, members, last_term));
         let mut builder = Builder { service, member, job: self, log: Some(open.await.map_err(text)??) };
@@ -194,17 +198,17 @@ impl Builder<'_> {
     }
 
     async fn copy(&mut self, needs: &Needs, pieces: &Pieces, is_whole: bool) -> Result<(), String> {
-        let (service, member) = (self.service, self.member);
+        let service = self.service;
+        let member = self.member;
         let report = move |error| service.report(member, &error);
         if let Some(error) = needs.error() {
             return Err(report(error.clone()));
         }
-        let (track, chunks, next_index) =
-            (&needs.track, needs.downloaded(), self.log.as_ref().map_or(0, LogRestore::next_index));
-        let (origin, inherits) = (
-            Owner { cluster: self.job.row.source.cluster, partition: self.job.archived_as() },
-            chunks.len() < needs.chunks.len(),
-        );
+        let track = &needs.track;
+        let chunks = needs.downloaded();
+        let next_index = self.log.as_ref().map_or(0, LogRestore::next_index);
+        let origin = Owner { cluster: self.job.row.source.cluster, partition: self.job.archived_as() };
+        let inherits = chunks.len() < needs.chunks.len();
         // An interrupted build reads its last chunk again, to continue the hash chain.
         let (written, left) =
             chunks.split_at(chunks.partition_point(|chunk| chunk.name.index < next_index).saturating_sub(1));
@@ -237,7 +241,8 @@ impl Builder<'_> {
             }
             self.count(group.iter().map(|chunk| chunk.name.bytes).sum());
         }
-        let (entries, end) = (pieces.entries(&needs.pieces).await.map_err(report)?, track.end);
+        let entries = pieces.entries(&needs.pieces).await.map_err(report)?;
+        let end = track.end;
         self.count(needs.tail_bytes());
         #[cfg(feature = "planted-bugs")]
         let is_whole = is_whole || quorate_planted_bugs::PlantedBug::PointHasHalfCopy.is_planted();
@@ -254,7 +259,8 @@ impl Builder<'_> {
 
     /// Builds a partition that has no archived entries: a group coordinator gets the offsets of its groups.
     async fn fill(&mut self, snapshot: &Snapshot) -> Result<(), String> {
-        let (partition, mut rows) = (self.job.partition, Vec::new());
+        let partition = self.job.partition;
+        let mut rows = Vec::new();
         let coordinators =
             self.member.metadata.state().topic_named(&TopicName::consumer_groups()).map(|topic| topic.id);
         for (name, encoded) in snapshot.contents.groups.iter().filter(|_| coordinators == Some(partition.topic)) {

@@ -144,13 +144,20 @@ impl ArchiveService {
 
     /// Runs rounds until the term ends or the archive is disabled.
     async fn lead(self: &Arc<Self>, member: &Arc<Member>, term: u64) {
-        let (mut head, mut is_requested, mut upkeep) = (None::<Head>, true, JoinSet::new());
-        let (mut last_began, mut last_whole, mut last_upkeep) = (Instant::now(), Instant::now(), Instant::now());
-        let (mut upkeep_after, mut rounds, mut due_since) = (FIRST_UPKEEP_AFTER, 0, None);
+        let mut head = None::<Head>;
+        let mut is_requested = true;
+        let mut upkeep = JoinSet::new();
+        let mut last_began = Instant::now();
+        let mut last_whole = Instant::now();
+        let mut last_upkeep = Instant::now();
+        let mut upkeep_after = FIRST_UPKEEP_AFTER;
+        let mut rounds = 0;
+        let mut due_since = None;
         while let Some(schedule) = member.metadata.state().archive().schedule.filter(|_| led_term(member) == Some(term))
         {
             if is_requested || last_began.elapsed() >= schedule.interval {
-                (last_began, rounds) = (Instant::now(), rounds + 1);
+                last_began = Instant::now();
+                rounds += 1;
                 let spread = if is_requested { Duration::ZERO } else { schedule.interval * 3 / 4 };
                 let behind_at = last_whole + schedule.interval * INTERVALS_BEHIND;
                 let mut round = pin!(self.round(member, term, (schedule, spread), &mut head));
@@ -170,7 +177,8 @@ impl ArchiveService {
                 let mut progress = self.progress.lock();
                 progress.error = result.as_ref().err().cloned();
                 if let Ok(point) = result {
-                    (progress.point, last_whole) = (Some((point, last_began)), last_began);
+                    progress.point = Some((point, last_began));
+                    last_whole = last_began;
                 }
                 report_behind(member, progress.error.as_deref().filter(|_| Instant::now() >= behind_at));
             }
@@ -187,7 +195,9 @@ impl ArchiveService {
                     || is_overdue
                     || is_due && may_sweep(member, newest))
             {
-                (last_upkeep, upkeep_after, rounds) = (Instant::now(), UPKEEP_INTERVAL_MAX, 0);
+                last_upkeep = Instant::now();
+                upkeep_after = UPKEEP_INTERVAL_MAX;
+                rounds = 0;
                 let interval = UPKEEP_INTERVAL_MAX.min(schedule.keep / 4).min(schedule.interval * FULL_EVERY_POINTS);
                 let turn = member.clock.now_ms().unsigned_abs() / (interval.as_millis() as u64).max(1);
                 upkeep.spawn(self.clone().upkeep(member.clone(), newest.clone(), (term, turn), !is_due));
@@ -290,7 +300,8 @@ impl ArchiveService {
                 self.check_access(member, false, Enough::Half).await?;
                 let mut progress = self.progress.lock();
                 progress.set_damage(Finder::Round, Some(format!("{error}, so the store may be an old copy")));
-                (head.snapshot, progress.missing_point) = (None, Some(newest));
+                head.snapshot = None;
+                progress.missing_point = Some(newest);
             }
             checked => checked.map_err(text)?,
         }

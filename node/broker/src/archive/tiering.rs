@@ -32,7 +32,8 @@ enum Last {
 
 impl ArchiveService {
     pub(super) async fn tier(self: Arc<Self>, member: Arc<Member>) {
-        let (mut ticks, mut results) = (every(INTERVAL), BTreeMap::new());
+        let mut ticks = every(INTERVAL);
+        let mut results = BTreeMap::new();
         loop {
             ticks.tick().await;
             let state = member.metadata.state();
@@ -77,7 +78,8 @@ impl ArchiveService {
         last: Option<Last>,
     ) -> Option<(PartitionId, Last)> {
         let keep_from = replica.retain_locally(&local, member.config.retention.check_interval).await?;
-        let (chain, owner) = (replica.chain().0, Owner { cluster: member.identity.cluster, partition });
+        let chain = replica.chain().0;
+        let owner = Owner { cluster: member.identity.cluster, partition };
         let last = match last {
             Some(Last::Failed(why, at)) if at.elapsed() < RETRY_PAUSE => Last::Failed(why, at),
             Some(Last::Done(serial, offset)) if (serial, offset) == (chain.serial, keep_from) => {
@@ -98,10 +100,12 @@ impl ArchiveService {
         if chain.origins.is_empty() {
             return Ok(true);
         }
-        let (archive, began) = (own_archive(member)?, Instant::now());
+        let archive = own_archive(member)?;
+        let began = Instant::now();
         let (chunks, copied) =
             archives(member).inherited(&archive, owner.partition, (&chain, log_start_offset)).await.map_err(text)?;
-        let (listed, turn) = (Instant::now(), TURN.max(began.elapsed() * 10));
+        let listed = Instant::now();
+        let turn = TURN.max(began.elapsed() * 10);
         // The last copy may not have been read back.
         for (at, chunk) in chunks.iter().enumerate().skip(copied.saturating_sub(1)) {
             if at > copied && listed.elapsed() >= turn {
@@ -123,7 +127,8 @@ async fn release(member: &Member, replica: &PartitionReplica, owner: Owner, keep
     if replica.has_runs() {
         return Err("it has records from a time when it was compacted; they must expire or be trimmed first".to_owned());
     }
-    let (branch, unreleased) = (chain.branch, archives(member).unreleased(owner, &chain, log_start_offset).await);
+    let branch = chain.branch;
+    let unreleased = archives(member).unreleased(owner, &chain, log_start_offset).await;
     let repair = |error: ArchiveError| async move {
         if !error.is_damage() {
             return Err(text(error));
@@ -136,7 +141,9 @@ async fn release(member: &Member, replica: &PartitionReplica, owner: Owner, keep
         Err(error) => return repair(error).await,
     };
     let ends = chunks.iter().skip(1).map(|next| next.name.offset).chain([chain.end.offset]);
-    let (began, mut checked, mut result) = (Instant::now(), None::<(ChunkRef, _)>, Ok(true));
+    let began = Instant::now();
+    let mut checked = None::<(ChunkRef, _)>;
+    let mut result = Ok(true);
     for (chunk, _) in chunks.iter().zip(ends).take_while(|(_, end)| *end <= keep_from) {
         if began.elapsed() >= TURN {
             result = Ok(false);

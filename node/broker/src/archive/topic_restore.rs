@@ -36,7 +36,8 @@ fn advice(name: &TopicName) -> String {
 
 /// Returns `None` if an earlier archive may have the topic.
 async fn choose_in(archive: Archive, request: &RestoreTopicRequest) -> Result<Option<Choice>, ArchiveError> {
-    let (RestoreTopicRequest { name, time_ms, allows_partial, .. }, mut warnings) = (request, Vec::new());
+    let RestoreTopicRequest { name, time_ms, allows_partial, .. } = request;
+    let mut warnings = Vec::new();
     let only_partial =
         || ArchiveError::NotFound(format!("only partial points have topic {name}; use one with --partial"));
     let (newest, point);
@@ -44,13 +45,16 @@ async fn choose_in(archive: Archive, request: &RestoreTopicRequest) -> Result<Op
         let is_early = |point_ms| point_ms <= time_ms;
         let Some(found) = archive.newest(is_early, |_| true).await? else { return Ok(None) };
         let is_allowed = |point: PointName| point.is_whole || *allows_partial;
-        (newest, point) = (found, archive.newest(is_early, is_allowed).await?.ok_or_else(only_partial)?);
+        point = archive.newest(is_early, is_allowed).await?.ok_or_else(only_partial)?;
+        newest = found;
         warnings.extend(time_warning(&archive, point, time_ms).await?);
     } else {
-        let (mut all, horizon) = (archive.lifetimes_of(name, topics_of).await?, archive.horizon().await?);
+        let mut all = archive.lifetimes_of(name, topics_of).await?;
+        let horizon = archive.horizon().await?;
         let Some(topic) = all.pop() else { return Ok(None) };
         let whole = topic.last_whole.filter(|point| point.round >= horizon);
-        (newest, point) = (topic.last, if *allows_partial { topic.last } else { whole.ok_or_else(only_partial)? });
+        point = if *allows_partial { topic.last } else { whole.ok_or_else(only_partial)? };
+        newest = topic.last;
         let time = moment::format(point.time_ms);
         warnings.push(format!(
             "the backup of topic {name} ends at {time}; any records that it acknowledged later are missing"
@@ -68,7 +72,9 @@ async fn choose_in(archive: Archive, request: &RestoreTopicRequest) -> Result<Op
 
 /// Searches the cluster's own archive, and then those from which it descends.
 async fn choose(member: &Member, request: &RestoreRequest) -> Result<Choice, String> {
-    let (state, own, name) = (member.metadata.state(), member.identity.cluster, &request.topic.name);
+    let state = member.metadata.state();
+    let own = member.identity.cluster;
+    let name = &request.topic.name;
     if let Some((cluster, round)) = request.point {
         if !state.archived_clusters(own).contains(&cluster) {
             return Err(format!("this cluster was not restored from cluster {cluster}; plan the restore again"));
@@ -98,7 +104,8 @@ async fn prepare(
     request: &RestoreRequest,
     report: impl Fn(&ArchiveError) -> String,
 ) -> Result<(RestorePlan, Choice, ArchivedTopic, Timeline), String> {
-    let (choice, name) = (choose(member, request).await?, &request.topic.name);
+    let choice = choose(member, request).await?;
+    let name = &request.topic.name;
     let advise = |why: String| format!("{why}; {}", advice(name));
     let snapshot = choice.archive.snapshot(choice.point, |_| true).await.map_err(|error| advise(report(&error)))?;
     let catalog = catalog(&snapshot.contents.catalog)?;
@@ -114,7 +121,8 @@ async fn prepare(
     if let Some(problem) = problems.pop() {
         return Err(advise(format!("{problem}; put it back, or choose another point")));
     }
-    (plan.offsets, plan.has_newer_partial) = (offsets_of(&snapshot, topic.id)?, choice.has_newer_partial);
+    plan.offsets = offsets_of(&snapshot, topic.id)?;
+    plan.has_newer_partial = choice.has_newer_partial;
     plan.warnings.extend(choice.warnings.iter().cloned());
     // The records keep their times, so the old limits might delete them at once.
     let unlimited = TopicOptionChanges::new().set(RETENTION_MS, -1).set(RETENTION_BYTES, -1);
@@ -148,7 +156,8 @@ impl ArchiveService {
         deadline: Instant,
     ) -> Result<RestorePlan, ApiError> {
         refresh(member).await?;
-        let (state, RestoreTopicRequest { name, new_name, .. }) = (member.metadata.state(), &request.topic);
+        let state = member.metadata.state();
+        let RestoreTopicRequest { name, new_name, .. } = &request.topic;
         let level = if request.with_groups { state.tracks_backup() } else { state.allows_archive() };
         level.map_err(|not_yet| errors::below_level(&not_yet))?;
         if let Some(name) = [name, new_name].into_iter().find(|name| name.is_system()) {
@@ -179,8 +188,8 @@ impl ArchiveService {
         if request.is_dry_run {
             return Ok(plan);
         }
-        let (source, live) =
-            (RestoreSource { cluster: archive.cluster, round: point.round }, member.nodes_for_new_partitions().await);
+        let source = RestoreSource { cluster: archive.cluster, round: point.round };
+        let live = member.nodes_for_new_partitions().await;
         let command = match state.tracks_backup() {
             Ok(()) => {
                 MetadataCommand::Backup(BackupChange::RestoreTopic { source, topic, live, timeline, with_groups })

@@ -130,7 +130,9 @@ impl ArchiveService {
             reported.retain(|_, at| at.elapsed() < REPORT_INTERVAL);
             if reported.len() < REPORTED_MAX && !reported.contains_key(url) {
                 reported.insert(url.to_owned(), Instant::now());
-                let (service, member, request) = (self.clone(), member.clone(), Request::Suspect(url.to_owned()));
+                let service = self.clone();
+                let member = member.clone();
+                let request = Request::Suspect(url.to_owned());
                 tokio::spawn(async move { service.ask(&member, leader, request, CALL_TIMEOUT).await });
             }
         }

@@ -94,7 +94,8 @@ pub(super) async fn change_chain(replica: &PartitionReplica, change: Change) -> 
 
 /// Restarts a chain that has lost a chunk, unless it has already left that branch. The next round uploads its entries again.
 pub(super) async fn restart_chain(replica: &PartitionReplica, branch: u64) -> Result<(), String> {
-    let (start, chain) = (replica.log_start(), replica.chain().0);
+    let start = replica.log_start();
+    let chain = replica.chain().0;
     if chain.branch == branch {
         change_chain(
             replica,
@@ -164,7 +165,8 @@ impl ArchiveService {
         mut jobs: Vec<Job>,
     ) -> Result<Response, String> {
         let budget = member.replicas.environment().engine.background().clone();
-        let (archive, node) = (own_archive(member)?.paced(budget), member.identity.node);
+        let archive = own_archive(member)?.paced(budget);
+        let node = member.identity.node;
         let _turn =
             self.uploading.try_lock().map_err(|_| format!("node {node} is still busy with an earlier round"))?;
         archive.marker().await.map_err(|error| format!("node {node}: {error}"))?;
@@ -174,8 +176,18 @@ impl ArchiveService {
         jobs.shuffle(&mut rand::rng());
         let bytes = jobs.iter().map(|job| job.estimate_bytes(member)).sum();
         let spread = Spread::new(bytes, round.spread.min(UPLOAD_TIME_MAX / 2));
-        let (jobs, (unpacked, packs, tracks)) = (Mutex::new(jobs.into()), Default::default());
-        let uploader = Uploader { service: self, member, archive, round, spread, jobs, unpacked, packs, tracks };
+        let jobs = Mutex::new(jobs.into());
+        let uploader = Uploader {
+            service: self,
+            member,
+            archive,
+            round,
+            spread,
+            jobs,
+            unpacked: Default::default(),
+            packs: Default::default(),
+            tracks: Default::default(),
+        };
         let until = Instant::now() + UPLOAD_TIME_MAX;
         let errors = join_all((0..UPLOADED_AT_ONCE).map(|_| uploader.work(until))).await;
         let error = errors.into_iter().flatten().next().or(uploader.pack().await.err());
@@ -190,7 +202,8 @@ impl ArchiveService {
 impl Uploader<'_> {
     /// Returns the first error.
     async fn work(&self, until: Instant) -> Option<String> {
-        let (mut error, next) = (None, || (Instant::now() < until).then(|| self.jobs.lock().pop_front()).flatten());
+        let mut error = None;
+        let next = || (Instant::now() < until).then(|| self.jobs.lock().pop_front()).flatten();
         while let Some(job) = next() {
             let bytes = job.estimate_bytes(self.member).min(self.member.config.archive.chunk_bytes);
             let due = self.spread.take(bytes);
@@ -223,10 +236,12 @@ impl Uploader<'_> {
     /// Returns a chain that the replica's log continues, and that has no chunk from before a repair.
     async fn current_chain(&self, replica: &PartitionReplica, is_archived: bool) -> Result<Chain, String> {
         // In this order, because the log is purged after the entry that allows it is applied.
-        let (start, (chain, log_start_offset)) = (replica.log_start(), replica.chain());
+        let start = replica.log_start();
+        let (chain, log_start_offset) = replica.chain();
         let has_released = chain.released_end().offset > log_start_offset;
         if has_released && start.index > chain.end.index {
-            let (from, to) = (chain.end.offset, start.offset);
+            let from = chain.end.offset;
+            let to = start.offset;
             return Err(format!("an unsafe recovery has lost offsets {from} to {to}; restore the topic, or trim it"));
         }
         let has_copies = chain.last.is_some() && !(has_released && chain.end == chain.released_end());
@@ -237,8 +252,8 @@ impl Uploader<'_> {
         if !is_outdated && !is_passed {
             return Ok(Chain::clone(&chain));
         }
-        let (serial, start) =
-            (chain.next_serial(replica.term()), if is_archived { start } else { Position::default() });
+        let serial = chain.next_serial(replica.term());
+        let start = if is_archived { start } else { Position::default() };
         change_chain(replica, Change::Restart { after: chain.serial, serial, start }).await
     }
 
@@ -272,14 +287,16 @@ impl Uploader<'_> {
         let chunk_bytes = self.member.config.archive.chunk_bytes;
         let space = chunk_bytes.saturating_sub(track.tail.as_ref().map_or(0, |tail| tail.bytes));
         let entries = replica.export(end, boundary.unwrap_or(cut.end.index), space as usize).await.map_err(text)?;
-        let (bytes, needs_state) = (size(&entries), track.chain.last.is_none() && track.chain.end.index > 0);
+        let bytes = size(&entries);
+        let needs_state = track.chain.last.is_none() && track.chain.end.index > 0;
         if boundary.is_some() || bytes >= space || needs_state || is_tail_due(&track, self.round.time_ms) {
             let chain = self.put_chunk(replica, partition, &track, entries).await?;
             let track = Track { end: chain.end, chain, tail: None, start_max };
             self.tracks.lock().push((partition, track.clone()));
             return Ok(Some(track));
         }
-        (track.end, track.start_max) = (end.after(&entries), cut.start_max);
+        track.end = end.after(&entries);
+        track.start_max = cut.start_max;
         if entries.is_empty() {
             self.tracks.lock().push((partition, track));
             return Ok(None);
@@ -304,14 +321,15 @@ impl Uploader<'_> {
     ) -> Result<Chain, String> {
         let mut entries = replica.export(chain.end, end.index, usize::MAX).await.map_err(text)?;
         entries.extend(new);
-        let (start, end, checkpoint) =
-            (chain.end, chain.end.after(&entries), replica.checkpoint_at(chain.end.index).await);
+        let start = chain.end;
+        let end = chain.end.after(&entries);
+        let checkpoint = replica.checkpoint_at(chain.end.index).await;
         if checkpoint.is_none() && chain.last.is_none() && start.index > 0 {
             return Err("the checkpoint at the start of its log cannot be read".to_owned());
         }
         self.service.pace(self.member, size(&entries)).await;
-        let (serial, chunk) =
-            (chain.next_serial(replica.term()), Chunk { previous: chain.last, start, checkpoint, entries });
+        let serial = chain.next_serial(replica.term());
+        let chunk = Chunk { previous: chain.last, start, checkpoint, entries };
         let chunk = self.archive.put_chunk(partition, serial, chunk).await.map_err(text)?;
         change_chain(replica, Change::Append { after: chain.serial, chunk, end, repairs: self.round.repairs }).await
     }
@@ -322,7 +340,8 @@ impl Uploader<'_> {
             return Ok(());
         }
         self.service.pace(self.member, bytes).await;
-        let (Round { number, time_ms, .. }, node) = (self.round, self.member.identity.node);
+        let Round { number, time_ms, .. } = self.round;
+        let node = self.member.identity.node;
         let pieces = self
             .archive
             .put_pack((number, node, self.packs.fetch_add(1, Relaxed)), runs.into_values().collect())

@@ -110,7 +110,8 @@ impl Buffer {
 impl Event {
     /// Creates an event about the audit log itself.
     fn of_node(action: &'static str, detail: String) -> Self {
-        let (resource, outcome) = ("cluster".to_owned(), AuditOutcome::Done);
+        let resource = "cluster".to_owned();
+        let outcome = AuditOutcome::Done;
         Self { by: None, address: String::new(), action, resource, detail, outcome }
     }
 }
@@ -169,7 +170,8 @@ impl Audit {
     }
 
     fn count_rejection(&self, action: &'static str, from: IpAddr, resource: String) {
-        let (address, outcome) = (Origin::from(from).to_string(), AuditOutcome::Refused);
+        let address = Origin::from(from).to_string();
+        let outcome = AuditOutcome::Refused;
         let event = Event { by: None, address, action, resource, detail: String::new(), outcome };
         self.change(|buffer| {
             if buffer.unauthenticated.is_new(&event) {
@@ -237,7 +239,9 @@ impl Audit {
         let record = |Waiting { at, event, count }: Waiting| {
             let age_ms = i64::try_from(now.saturating_duration_since(at).as_millis()).unwrap_or(0);
             let Event { by, address, action, resource, detail, outcome } = event;
-            let (id, at_ms, action) = (rand::random(), now_ms - age_ms, action.to_owned());
+            let id = rand::random();
+            let at_ms = now_ms - age_ms;
+            let action = action.to_owned();
             AuditRecord { id, at_ms, node, by, address, action, resource, detail, outcome, count }
         };
         buffer.waiting.drain(..count).map(record).collect()
@@ -259,7 +263,8 @@ mod tests {
 
     #[tokio::test]
     async fn ten_thousand_failed_logins_produce_two_records_that_count_all_of_them() {
-        let (audit, now) = (Audit::default(), Instant::now());
+        let audit = Audit::default();
+        let now = Instant::now();
         audit.count_unauthenticated("login", from(1));
         assert!(records(&audit).is_empty(), "auditing is not enabled yet");
         audit.enable();
@@ -273,7 +278,8 @@ mod tests {
 
     #[tokio::test]
     async fn unauthenticated_clients_produce_at_most_a_hundred_records_per_minute_and_a_summary() {
-        let (audit, now) = (Audit::default(), Instant::now());
+        let audit = Audit::default();
+        let now = Instant::now();
         audit.enable();
         audit.tick(now);
         (0..4).for_each(|_| (0..250).for_each(|last| audit.count_unauthenticated("login", from(last))));
@@ -297,7 +303,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_use_of_a_topic_is_recorded_once_an_hour() {
-        let (audit, now) = (Audit::default(), Instant::now());
+        let audit = Audit::default();
+        let now = Instant::now();
         audit.enable();
         audit.tick(now);
         let use_it = || audit.count_use(Event::of_node("read", String::new()));

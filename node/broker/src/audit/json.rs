@@ -51,9 +51,12 @@ pub(super) fn json(record: &AuditRecord) -> Result<Vec<u8>, serde_json::Error> {
 fn time(at_ms: i64) -> String {
     let at = OffsetDateTime::from_unix_timestamp_nanos(i128::from(at_ms) * 1_000_000);
     let at = at.unwrap_or(OffsetDateTime::UNIX_EPOCH);
-    let (date, time) = (at.date(), at.time());
+    let date = at.date();
+    let time = at.time();
     let (hour, minute, second, millisecond) = time.as_hms_milli();
-    let (year, month, day) = (date.year(), u8::from(date.month()), date.day());
+    let year = date.year();
+    let month = u8::from(date.month());
+    let day = date.day();
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{millisecond:03}Z")
 }
 

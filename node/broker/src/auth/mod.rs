@@ -100,7 +100,8 @@ impl Logins {
         pending: PendingLogin,
         proof: &[u8],
     ) -> Result<(String, LoggedIn), ScramError> {
-        let (from, name) = (pending.from, pending.name.clone());
+        let from = pending.from;
+        let name = pending.name.clone();
         let finished = self.check_proof(member, pending, proof);
         self.audit_login(member, from, &name, finished.as_ref().ok().map(|(_, user)| user));
         finished
@@ -154,7 +155,8 @@ impl Logins {
         let closed = |_| ScramError::Malformed("the node is stopping");
         let permit = Arc::clone(&self.checks).acquire_owned().await.map_err(closed)?;
         self.check_throttle(throttle_key)?;
-        let (presented, against) = (secret.to_owned(), verifier.clone());
+        let presented = secret.to_owned();
+        let against = verifier.clone();
         // The thread holds the permit, because it continues if this request is cancelled.
         let checked = tokio::task::spawn_blocking(move || (is_secret_of(&presented, &against), permit)).await;
         let is_correct = checked.as_ref().is_ok_and(|(is_correct, _)| *is_correct);
@@ -196,7 +198,9 @@ fn throttle_key(name: &str, from: IpAddr) -> Option<ThrottleKey> {
 /// Parses the name and the secret. The optional authorization identity must equal the name.
 fn read_plain(message: &[u8]) -> Option<(&str, &str)> {
     let mut parts = str::from_utf8(message).ok()?.split('\0');
-    let (acts_for, name, secret) = (parts.next()?, parts.next()?, parts.next()?);
+    let acts_for = parts.next()?;
+    let name = parts.next()?;
+    let secret = parts.next()?;
     let is_whole = parts.next().is_none() && !name.is_empty() && !secret.is_empty();
     (is_whole && (acts_for.is_empty() || acts_for == name)).then_some((name, secret))
 }

@@ -114,7 +114,8 @@ mod tests {
 
     #[test]
     fn after_a_few_wrong_secrets_each_takes_twice_as_long() {
-        let (mut throttle, mut now) = (Throttle::default(), Instant::now());
+        let mut throttle = Throttle::default();
+        let mut now = Instant::now();
         let anna = key("anna", "10.0.0.1");
         let mut delays = Vec::new();
         for _ in 0..10 {
@@ -130,7 +131,8 @@ mod tests {
 
     #[test]
     fn failures_do_not_delay_other_names_or_addresses() {
-        let (mut throttle, now) = (Throttle::default(), Instant::now());
+        let mut throttle = Throttle::default();
+        let now = Instant::now();
         for _ in 0..FREE_FAILURES + 2 {
             throttle.failed(key("anna", "10.0.0.1"), now);
         }
@@ -148,7 +150,8 @@ mod tests {
 
     #[test]
     fn failures_expire_and_take_bounded_memory() {
-        let (mut throttle, now) = (Throttle::default(), Instant::now());
+        let mut throttle = Throttle::default();
+        let now = Instant::now();
         let anna = key("anna", "10.0.0.1");
         for _ in 0..9 {
             throttle.failed(anna, now);

@@ -59,7 +59,9 @@ pub(super) async fn run(
     mut queue: mpsc::Receiver<Job>,
     counts: watch::Sender<GroupCounts>,
 ) {
-    let (rows, sessions, waiting) = (Rows::default(), Sessions::default(), Waiting::default());
+    let rows = Rows::default();
+    let sessions = Sessions::default();
+    let waiting = Waiting::default();
     let mut actor = Actor {
         member,
         partition,
@@ -90,7 +92,9 @@ impl Actor {
     async fn turn(&mut self, member: &Arc<Member>, queued: Vec<Job>) {
         // If more requests may be queued, they may include heartbeats of members that appear to have timed out.
         let may_remove = queued.len() < JOBS_PER_TURN_MAX;
-        let (mut jobs, mut requests, mut calls) = (Vec::new(), Vec::new(), Vec::new());
+        let mut jobs = Vec::new();
+        let mut requests = Vec::new();
+        let mut calls = Vec::new();
         for job in queued {
             match job {
                 Job::Native(job) => jobs.push(job),
@@ -254,7 +258,9 @@ impl Actor {
         if handled.is_err() {
             return Some((responder, Outcome::Known(handled)));
         }
-        let (group, id, now) = (heartbeat.group.clone(), heartbeat.member, Instant::now());
+        let group = heartbeat.group.clone();
+        let id = heartbeat.member;
+        let now = Instant::now();
         self.sessions.record_heartbeat(heartbeat, connection, now);
         let third = state.member(&group, id).map_or(Duration::ZERO, |member| member.settings.session_timeout / 3);
         let max_wait = heartbeat.max_wait.min(third);

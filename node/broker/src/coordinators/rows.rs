@@ -160,7 +160,8 @@ impl<S: Stored> Rows<S> {
 
 /// Puts rows into batches.
 pub(crate) fn batches<S: Stored>(rows: &[S::Row], now_ms: i64) -> Result<Vec<BatchBuilder>, ApiError> {
-    let (mut rows, mut batches) = (rows.iter().peekable(), Vec::new());
+    let mut rows = rows.iter().peekable();
+    let mut batches = Vec::new();
     while rows.peek().is_some() {
         let mut builder = BatchBuilder::new(Compression::None);
         while builder.is_empty() || builder.estimated_size() < BATCH_BYTES {

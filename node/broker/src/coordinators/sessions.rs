@@ -87,14 +87,18 @@ impl Sessions {
     /// Records a heartbeat if the member has a session.
     pub(super) fn refresh_heartbeat(&mut self, heartbeat: &Heartbeat, connection: &Connection, now: Instant) {
         if let Some(session) = self.sessions.get_mut(&(heartbeat.group.clone(), heartbeat.member)) {
-            (session.last_heartbeat, session.connection, session.broken) = (now, Some(connection.clone()), None);
+            session.last_heartbeat = now;
+            session.connection = Some(connection.clone());
+            session.broken = None;
         }
     }
 
     pub(super) fn record_heartbeat(&mut self, heartbeat: &Heartbeat, connection: Connection, now: Instant) {
         let key = (heartbeat.group.clone(), heartbeat.member);
         let session = self.sessions.entry(key).or_insert_with(|| Session::new(now));
-        (session.last_heartbeat, session.connection, session.broken) = (now, Some(connection), None);
+        session.last_heartbeat = now;
+        session.connection = Some(connection);
+        session.broken = None;
     }
 
     /// Parks a heartbeat. It replaces an older one from the same member, which the client is no longer waiting for.

@@ -87,7 +87,8 @@ pub struct ActiveRequest(Arc<ConnectionActivity>);
 
 impl ConnectionTable {
     pub(crate) fn new(slots: usize) -> Arc<Self> {
-        let (slots, handshakes) = (Budget::with_alone_max(slots, slots), Budget::new(HANDSHAKES_MAX));
+        let slots = Budget::with_alone_max(slots, slots);
+        let handshakes = Budget::new(HANDSHAKES_MAX);
         let for_administrators = Arc::new(Semaphore::new(ADMINISTRATORS_MAX));
         Arc::new(Self { slots, handshakes, for_administrators, registry: Mutex::default() })
     }
@@ -128,7 +129,8 @@ impl ConnectionTable {
     /// Registers a connection that has a slot, once it may start its handshake. Returns `None` on timeout.
     pub async fn admit(self: Arc<Self>, origin: Origin, slot: Claim) -> Option<Registration> {
         let handshake = timeout(WAIT_MAX, self.handshakes.of(origin).claim(1)).await.ok()?;
-        let (handshake, slot) = (Mutex::new(Some(handshake)), Mutex::new(Some(slot)));
+        let handshake = Mutex::new(Some(handshake));
+        let slot = Mutex::new(Some(slot));
         let activity = Arc::new(ConnectionActivity { handshake, slot, ..ConnectionActivity::default() });
         let mut registry = self.registry.lock();
         registry.last_number += 1;
@@ -242,10 +244,12 @@ mod tests {
     #[tokio::test]
     async fn the_connection_that_has_been_idle_longest_is_evicted() {
         let connections = ConnectionTable::new(4);
-        let (used, working) = (connect(&connections, 1).await, connect(&connections, 1).await);
+        let used = connect(&connections, 1).await;
+        let working = connect(&connections, 1).await;
         drop(used.activity.begin());
         let _request = working.activity.begin();
-        let (first, second) = (connect(&connections, 2).await, connect(&connections, 2).await);
+        let first = connect(&connections, 2).await;
+        let second = connect(&connections, 2).await;
         assert!(connections.are_full() && connections.try_reserve(origin(3)).is_none());
         let now = Instant::now();
         assert!(!connections.evict_one(now), "none of them has been idle for long");
@@ -263,7 +267,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_idle_connection_is_evicted_even_for_the_user_who_has_most_slots() {
-        let (connections, user) = (ConnectionTable::new(4), Origin::User(1));
+        let connections = ConnectionTable::new(4);
+        let user = Origin::User(1);
         let mut registrations = Vec::new();
         for _ in 0..4 {
             let registration = connect(&connections, 1).await;

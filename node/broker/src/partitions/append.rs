@@ -340,7 +340,9 @@ impl Checked {
             replica: self.replica.clone(),
             memory: self.validation_memory.clone(),
         });
-        let (partition, arrived, timeout) = (self.partition, self.arrived, self.request.timeout.min(RESPONSE_WAIT_MAX));
+        let partition = self.partition;
+        let arrived = self.arrived;
+        let timeout = self.request.timeout.min(RESPONSE_WAIT_MAX);
         let background = self.background.clone();
         let ticket = match turn {
             Ok(turn) => self.submit(kind, turn, time_ms, until).await?,

@@ -163,7 +163,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_append_waits_only_for_earlier_ones_to_its_partition() {
-        let (log, mut queue) = (Log::default(), AppendQueue::default());
+        let log = Log::default();
+        let mut queue = AppendQueue::default();
         let (end, first) = oneshot::channel();
         let first = queue.take(partition(0), log.append(1, first)).await;
         let second = queue.take(partition(0), log.append(2, ended())).await;
@@ -196,7 +197,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_canceled_append_lets_later_ones_continue_in_order() {
-        let (log, mut queue) = (Log::default(), AppendQueue::default());
+        let log = Log::default();
+        let mut queue = AppendQueue::default();
         let (_end, first) = oneshot::channel();
         let first = queue.take(partition(0), log.append(1, first)).await;
         let second = queue.take(partition(0), log.append(2, ended())).await;
@@ -212,7 +214,8 @@ mod tests {
 
     #[tokio::test]
     async fn partitions_without_waiting_appends_are_removed() {
-        let (log, mut queue) = (Log::default(), AppendQueue::default());
+        let log = Log::default();
+        let mut queue = AppendQueue::default();
         for index in 0..100 {
             let (end, wait) = oneshot::channel();
             let append = queue.take(partition(index), log.append(index, wait)).await;

@@ -54,7 +54,8 @@ pub async fn erasure(
     request: ErasureRequest,
     deadline: Instant,
 ) -> Result<ErasureInfo, ApiError> {
-    let (id, index) = (PartitionId { topic: request.topic, index: request.partition }, request.ticket.index);
+    let id = PartitionId { topic: request.topic, index: request.partition };
+    let index = request.ticket.index;
     let replica = leading(find(member, id)?, id)?;
     let is_known = |status: &CompactionStatus| status.is_requested || status.served_index >= index;
     let mut status = replica.compaction_status();
@@ -70,7 +71,9 @@ pub async fn erasure(
     }
     let is_compacted = status.served_index >= index;
     if let Some(offset) = status.undecodable_at.filter(|_| is_compacted) {
-        let (name, partition, next) = (topic_name(member, id.topic), id.index, offset + 1);
+        let name = topic_name(member, id.topic);
+        let partition = id.index;
+        let next = offset + 1;
         let message = format!(
             "compaction cannot rewrite the batch that ends at offset {offset}, so deleted values may remain in it; copy the \
              records up to there that you need, run `quorate topic trim {name} --partition {partition} --before {next}`, \

@@ -37,7 +37,8 @@ pub(crate) async fn too_slow(
 ) -> ApiError {
     let status = async { replica.key_index_status(partitions?).await.ok() };
     let status = tokio::time::timeout(Duration::ZERO, status).await.ok().flatten();
-    let (start, end) = (replica.log_start_offset(), replica.high_watermark());
+    let start = replica.log_start_offset();
+    let end = replica.high_watermark();
     let done = status.map(|status| status.indexed_to.saturating_sub(start) * 100 / end.saturating_sub(start).max(1));
     let cause = match done.filter(|percent| *percent < 99 && end > start) {
         Some(percent) => format!("its key index is being built, and is {percent}% complete; try again"),

@@ -178,7 +178,8 @@ pub async fn transactions(
     let replica = find(member, id)?;
     confirmed_end(&replica, id, deadline).await?;
     // Read in this order, so that the last stable offset is not beyond the end.
-    let (last_stable_offset, open) = (replica.stable_end(), replica.open_transactions());
+    let last_stable_offset = replica.stable_end();
+    let open = replica.open_transactions();
     Ok(PartitionTransactions {
         last_stable_offset,
         end_offset: replica.high_watermark(),

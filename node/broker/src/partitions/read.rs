@@ -100,7 +100,9 @@ impl PartitionReader {
     /// # Errors
     /// If the partition does not exist, or has no running replica here.
     pub fn open(member: &Arc<Member>, id: PartitionId, offset: u64, serve_from: ServeFrom) -> Result<Self, ApiError> {
-        let (replica, gaps, isolation) = (find(member, id)?, Gaps::Filled, Isolation::Committed);
+        let replica = find(member, id)?;
+        let gaps = Gaps::Filled;
+        let isolation = Isolation::Committed;
         Ok(Self {
             member: Arc::downgrade(member),
             replica,
@@ -200,7 +202,8 @@ impl PartitionReader {
                 return Err(errors::of_proposal(self.id, &error));
             }
         }
-        let (offset, log_start) = (self.offset, self.log_start_offset());
+        let offset = self.offset;
+        let log_start = self.log_start_offset();
         if offset < log_start {
             let message = format!(
                 "partition {}: offset {offset} was deleted; the first one retained is {log_start}",
@@ -229,8 +232,10 @@ impl PartitionReader {
     /// in the archive. It is ready at once if they are cached, and dropping it loses no progress.
     #[must_use]
     pub fn delay(&self, throttled_until: Instant) -> Option<Delay> {
-        let (id, offset) = (self.id, self.offset);
-        let (pause, download) = (self.replica.replay_pause(offset), self.replica.download(offset));
+        let id = self.id;
+        let offset = self.offset;
+        let pause = self.replica.replay_pause(offset);
+        let download = self.replica.download(offset);
         let is_needed = pause.is_some() || download.is_some();
         let wait = async move {
             if let Some(pause) = pause {
@@ -247,7 +252,8 @@ impl PartitionReader {
     /// # Errors
     /// If the log cannot be read, or the client cannot read across a gap at the offset.
     pub async fn read(&self, bytes_max: usize) -> Result<Batches, ApiError> {
-        let (offset, visible_end) = (self.offset, self.visible_end());
+        let offset = self.offset;
+        let visible_end = self.visible_end();
         let fetched = match self.isolation {
             _ if !self.has_transactions => self.replica.read_sparse(offset, bytes_max).await,
             Isolation::Committed => self.replica.read_committed(offset, bytes_max).await,
@@ -263,7 +269,8 @@ impl PartitionReader {
         }
         let last_end = frames.last().map_or(offset, |last| last.next_offset);
         self.replica.count_replay(&frames, compacted.map_or(last_end, |range| range.end));
-        let (mut reported, mut filled) = (None, None);
+        let mut reported = None;
+        let mut filled = None;
         match (compacted, self.gaps) {
             (None, _) => {}
             (Some(_), Gaps::Unsupported) => self.cut_at_gap(&mut frames)?,

@@ -154,7 +154,8 @@ mod tests {
     #[tokio::test]
     async fn a_batch_larger_than_the_limit_waits_for_its_memory() {
         let all = Budget::new(100);
-        let (budget, others) = (all.of(origin(1)), all.of(origin(2)).try_claim(50).unwrap());
+        let budget = all.of(origin(1));
+        let others = all.of(origin(2)).try_claim(50).unwrap();
         let mut parts = full::<2>(80);
         let until = Instant::now() + Duration::from_secs(20);
         let filling = fill(&budget, parts.iter_mut().collect(), 10, until);

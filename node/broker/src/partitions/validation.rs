@@ -126,7 +126,8 @@ impl TopicRules {
         if self.has_append_times {
             return Ok(());
         }
-        let (earliest, latest) = (*timestamps.start(), *timestamps.end());
+        let earliest = *timestamps.start();
+        let latest = *timestamps.end();
         let sides = [
             ("before", earliest, earliest < now_ms, self.before_max),
             ("after", latest, latest > now_ms, self.after_max),
@@ -224,7 +225,8 @@ impl Records {
         // Kafka clients report each record without a key. The search for them has no limits of its own, so the rest of
         // the batch is checked first.
         again()?.run()?;
-        let (mut keyless, mut position) = (Vec::new(), 0);
+        let mut keyless = Vec::new();
+        let mut position = 0;
         for_each_key(&self.batch, |_, key, _| {
             if key.is_none() && keyless.len() < KEYLESS_LISTED_MAX {
                 keyless.push(position);
@@ -237,7 +239,10 @@ impl Records {
     /// Reads the keys of valid records, and checks their placement.
     fn keys(&self) -> Result<Keys, AppendRejection> {
         let Some((partition, partitions)) = self.placement else { return Ok(Keys::default()) };
-        let (mut hashes, mut first, mut has_one_key, mut misplaced) = (Vec::new(), None, true, None);
+        let mut hashes = Vec::new();
+        let mut first = None;
+        let mut has_one_key = true;
+        let mut misplaced = None;
         for_each_key(&self.batch, |_, key, _| {
             has_one_key &= first.get_or_insert_with(|| key.map(Bytes::copy_from_slice)).as_deref() == key;
             let Some(key) = key else { return };

@@ -120,7 +120,9 @@ impl Account {
         if used.quota.is_empty() {
             return;
         }
-        let (now, quota, bytes) = (Instant::now(), used.quota, bytes as u64);
+        let now = Instant::now();
+        let quota = used.quota;
+        let bytes = bytes as u64;
         used.totals.requests += 1;
         used.totals.in_bytes += bytes;
         if let Some(most) = quota.requests_per_second {
@@ -167,7 +169,8 @@ impl Account {
         if !self.is_limited.load(Relaxed) {
             return None;
         }
-        let (now, mut used) = (Instant::now(), self.used.lock());
+        let now = Instant::now();
+        let mut used = self.used.lock();
         let until = used.until(kind, now)?;
         used.totals.delayed += until - now;
         Some(until)
@@ -255,7 +258,8 @@ pub(super) mod tests {
     #[test]
     fn bytes_read_and_requests_are_limited_independently() {
         let numbers = [(QuotaKind::Out, 4_000), (QuotaKind::Requests, 10)];
-        let (account, limited) = (account(), state(1, &numbers));
+        let account = account();
+        let limited = state(1, &numbers);
         account.charge_request(&limited, 1 << 30);
         assert_eq!(
             (account.throttle(Read), account.fetch_bytes_max(1 << 20), account.fetch_bytes_max(9)),
@@ -264,7 +268,8 @@ pub(super) mod tests {
         account.charge_fetch(9_000);
         assert!(account.throttle(Read).is_some());
         assert_eq!([account.throttle(Write), account.throttle(Other)], [None; 2]);
-        let (account, limited) = (account::tests::account(), state(1, &numbers[1..]));
+        let account = account::tests::account();
+        let limited = state(1, &numbers[1..]);
         (0..10).for_each(|_| account.charge_request(&limited, 0));
         assert_eq!((account.throttle(Other), account.fetch_bytes_max(1 << 20)), (None, 1 << 20));
         (0..10).for_each(|_| account.charge_request(&limited, 0));
@@ -273,7 +278,8 @@ pub(super) mod tests {
 
     #[test]
     fn connections_over_the_quota_are_rejected_until_one_closes() {
-        let (account, limited) = (account(), state(1, &[(QuotaKind::Connections, 5)]));
+        let account = account();
+        let limited = state(1, &[(QuotaKind::Connections, 5)]);
         let mut connected: Vec<_> = (0..15).map(|_| account.clone().connect(&limited)).collect();
         let rejected = connected.extract_if(.., |connected| connected.is_err()).count();
         assert_eq!((rejected, account.totals().connections), (10, 5));

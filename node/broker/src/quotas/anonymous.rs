@@ -52,7 +52,8 @@ impl Anonymous {
         }
         let is_encrypted = caller.channel != Channel::Plain;
         let client = Client { address: caller.from.ip().to_canonical(), protocol, is_encrypted };
-        let (mut all, now) = (self.0.lock(), Instant::now());
+        let mut all = self.0.lock();
+        let now = Instant::now();
         if all.len() >= TRACKED_MAX && !all.contains_key(&client) {
             // If all tracked clients are still connected, skip this one: the list is already informative enough.
             let gone = all.iter().filter(|(_, seen)| seen.open == 0).min_by_key(|(_, seen)| seen.last);
@@ -100,7 +101,8 @@ pub(crate) async fn all_anonymous_clients(member: &Arc<Member>, usage: &Usage) -
         let query = timeout(limit, member.rpc.anonymous_clients(node, limit));
         (node, query.await.ok().flatten())
     });
-    let (mut clients, mut silent) = (anonymous_clients(member, usage), Vec::new());
+    let mut clients = anonymous_clients(member, usage);
+    let mut silent = Vec::new();
     for (node, response) in join_all(queries).await {
         match response {
             Some(response) => clients.extend(response),

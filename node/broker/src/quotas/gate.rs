@@ -56,10 +56,12 @@ mod tests {
     #[tokio::test]
     async fn a_user_over_quota_is_throttled_fairly_across_connections() {
         const ALL: usize = 30;
-        let (greedy, limited) = (account(), state(1, &[(QuotaKind::Requests, 20)]));
+        let greedy = account();
+        let limited = state(1, &[(QuotaKind::Requests, 20)]);
         let taken = Cell::new(0);
         let client = async || {
-            let (mut gate, mut turns) = (Gate::new(greedy.clone()), 0);
+            let mut gate = Gate::new(greedy.clone());
+            let mut turns = 0;
             while taken.get() < ALL {
                 gate.pass(RequestKind::Other).await;
                 greedy.charge_request(&limited, 0);

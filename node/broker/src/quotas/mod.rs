@@ -79,7 +79,8 @@ mod tests {
 
     #[test]
     fn all_logins_of_a_user_have_one_account_and_the_owner_of_the_node_has_none() {
-        let (usage, state) = (Usage::default(), MetadataState::default());
+        let usage = Usage::default();
+        let state = MetadataState::default();
         let account = |login: &str| usage.account(&Identity::User(LoginName::parse(login).unwrap()), &state);
         let anna = account("anna");
         assert!(Arc::ptr_eq(&anna, &account("anna/ci")) && !Arc::ptr_eq(&anna, &account("bob")));

@@ -43,7 +43,9 @@ mod tests {
     /// Returns the total that a client consumes in a minute if it takes `units` as often as it is allowed to.
     fn in_a_minute(units: u64, per_second: u64) -> u64 {
         let started = Instant::now();
-        let (mut rate, mut now, mut taken) = (RateLimiter::default(), started, 0);
+        let mut rate = RateLimiter::default();
+        let mut now = started;
+        let mut taken = 0;
         while now - started < 60 * SECOND {
             rate.take(units, per_second, now);
             taken += units;
@@ -76,7 +78,8 @@ mod tests {
 
     #[test]
     fn usage_below_the_rate_is_never_delayed() {
-        let (mut rate, mut now) = (RateLimiter::default(), Instant::now());
+        let mut rate = RateLimiter::default();
+        let mut now = Instant::now();
         for _ in 0..1_000 {
             rate.take(10, 100, now);
             assert_eq!(rate.until(now), None);

@@ -52,7 +52,9 @@ impl ClientSession {
             let slot = if is_admin { self.broker.connections.administrator_slot() } else { None };
             Some(slot.ok_or(AdmissionError::Full)?)
         };
-        (self.caller.who, self.account, self.origin) = (who, account, origin);
+        self.caller.who = who;
+        self.account = account;
+        self.origin = origin;
         Ok(AdmissionGuard { _connected: connected, _administrator: administrator })
     }
 }

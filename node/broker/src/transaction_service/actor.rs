@@ -73,7 +73,9 @@ pub(super) async fn run(
     partition: PartitionId,
     mut queue: mpsc::Receiver<Job>,
 ) {
-    let (mut actor, mut ticks, mut jobs) = (Actor::new(partition), every(TICK), Vec::new());
+    let mut actor = Actor::new(partition);
+    let mut ticks = every(TICK);
+    let mut jobs = Vec::new();
     loop {
         let is_tick = tokio::select! {
             biased;
@@ -89,7 +91,9 @@ pub(super) async fn run(
             count = queue.recv_many(&mut jobs, JOBS_PER_TURN_MAX) => if count == 0 { return } else { false },
         };
         let Some((service, member)) = service.upgrade().zip(member.upgrade()) else { return };
-        let (mut requests, mut responders, mut queries) = (Vec::new(), Vec::new(), Vec::new());
+        let mut requests = Vec::new();
+        let mut responders = Vec::new();
+        let mut queries = Vec::new();
         for job in jobs.drain(..) {
             match job {
                 Job::Operate(request, responder) => {
@@ -123,8 +127,14 @@ pub(super) async fn run(
 
 impl Actor {
     fn new(partition: PartitionId) -> Self {
-        let (rows, deliveries, held) = Default::default();
-        Self { partition, rows, term: 0, deliveries, held, next_expiry: Instant::now() + EXPIRY_INTERVAL }
+        Self {
+            partition,
+            rows: Default::default(),
+            term: 0,
+            deliveries: Default::default(),
+            held: Default::default(),
+            next_expiry: Instant::now() + EXPIRY_INTERVAL,
+        }
     }
 
     /// Returns the decisions once they are durable, and known to be based on all rows.
@@ -135,7 +145,8 @@ impl Actor {
         requests: &[Request],
         is_tick: bool,
     ) -> Result<Vec<Decision>, ApiError> {
-        let (coordinator, replica) = (self.partition, find_led(member, self.partition)?);
+        let coordinator = self.partition;
+        let replica = find_led(member, self.partition)?;
         let must_read = self.term != replica.term() || !self.rows.seem_current(&replica);
         if must_read {
             self.term = replica.term();
@@ -143,7 +154,8 @@ impl Actor {
             self.rows.catch_up(&replica, coordinator).await?;
             self.rows.state.connections.restart(next_event());
         }
-        let (state, topics) = (&mut self.rows.state, KnownTopics::of(member));
+        let state = &mut self.rows.state;
+        let topics = KnownTopics::of(member);
         if must_read && state.follow_recoveries(coordinator, &topics) {
             tracing::warn!(%coordinator, "a recovered transaction coordinator has fenced all its producers");
         }

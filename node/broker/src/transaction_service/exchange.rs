@@ -146,7 +146,8 @@ impl TransactionService {
         id: PartitionId,
         marker: Marker,
     ) -> Result<bool, ApiError> {
-        let (replica, deadline) = (find_led(member, id)?, Instant::now() + CALL_TIMEOUT);
+        let replica = find_led(member, id)?;
+        let deadline = Instant::now() + CALL_TIMEOUT;
         let topic = member.metadata.state().topic(id.topic).map(|topic| {
             (topic.name.is_system() && topic.name == TopicName::consumer_groups(), topic.config.segment_bytes)
         });

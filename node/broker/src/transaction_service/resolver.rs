@@ -27,7 +27,8 @@ type Open = BTreeMap<(u64, PartitionId), Marker>;
 impl TransactionService {
     /// Resolves the old transactions of the participants that this node leads.
     pub(crate) async fn resolve_old_transactions(self: Arc<Self>, member: Arc<Member>) {
-        let (mut ticks, mut before) = (every(INTERVAL), Open::new());
+        let mut ticks = every(INTERVAL);
+        let mut before = Open::new();
         loop {
             ticks.tick().await;
             if member.metadata.state().topic_named(&TopicName::transactions()).is_none() {

@@ -139,9 +139,11 @@ pub async fn check_seeds(cluster: &Arc<Cluster>) -> Result<(), FormError> {
     let asked: BTreeSet<_> =
         known.chain(directory.nodes().into_iter().filter_map(|node| directory.get(node))).collect();
     let responses = futures::future::join_all(asked.iter().map(|address| ask(cluster, address))).await;
-    let (mut removed_by, mut is_known) = (Vec::new(), false);
+    let mut removed_by = Vec::new();
+    let mut is_known = false;
     for (address, response) in asked.into_iter().zip(responses) {
-        let (seed, ours) = (address.clone(), identity.cluster);
+        let seed = address.clone();
+        let ours = identity.cluster;
         // An address learned at join time may have been reused by another cluster. For a configured address, that is an
         // error.
         let configured = cluster.config().seeds.contains(&address) || cluster.config().join.contains(&address);
@@ -205,7 +207,9 @@ pub async fn form<E: From<FormError>>(
         tracing::info!(%address, "this node is not a seed, so it is joining the seeds' cluster; if it should be a seed, correct --seeds or --peer-advertise");
         return Ok(joining::join(cluster, &others).await?);
     }
-    let (mut round, mut rejections, mut check) = (0, Rejections::default(), Some(check));
+    let mut round = 0;
+    let mut rejections = Rejections::default();
+    let mut check = Some(check);
     while cluster.identity().is_none() {
         let accepted = cluster.accepted.notified();
         let asked = others.iter().map(|seed| async move { (seed.clone(), ask_seed(cluster, seed).await) });

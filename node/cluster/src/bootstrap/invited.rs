@@ -58,7 +58,8 @@ impl Cluster {
     /// request to join.
     pub(crate) fn accepts_unknown_keys(&self) -> bool {
         let is_open = |member: &Arc<Member>| {
-            let (state, now_ms) = (member.metadata.state(), member.clock.now_ms());
+            let state = member.metadata.state();
+            let now_ms = member.clock.now_ms();
             state.invitations().iter().any(|invitation| invitation.expires_at_ms > now_ms)
         };
         self.is_forming_closed() || self.member().is_some_and(is_open)
@@ -96,7 +97,8 @@ impl Cluster {
         let joined = self.add(&MetadataCommand::AddInvitedNode(node)).await?;
         discovery::register(self, joined.node, secured.peer_key).await?;
         // A cluster that was just formed with a secret enforces mutual TLS before its metadata records that.
-        let (trusted, present) = (self.keyring().trusted(), member.metadata.state().peers().clone());
+        let trusted = self.keyring().trusted();
+        let present = member.metadata.state().peers().clone();
         let peers = trusted.updated(&present).map_or(trusted, Arc::new);
         Ok(Admission { joined, peers, proof })
     }

@@ -62,7 +62,8 @@ impl From<ConnectError> for JoinError {
 pub(crate) async fn join(cluster: &Arc<Cluster>, nodes: &[Address]) -> Result<(), FormError> {
     let token = token(cluster).await?;
     let place = own_place(cluster.config());
-    let (mut round, mut rejections) = (0, Rejections::default());
+    let mut round = 0;
+    let mut rejections = Rejections::default();
     while cluster.identity().is_none() {
         let mut away = None;
         for node in nodes {

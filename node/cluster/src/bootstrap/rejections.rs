@@ -34,7 +34,9 @@ mod tests {
 
     #[test]
     fn a_node_gives_up_once_nobody_has_let_it_in_for_long() {
-        let (mut rejections, began, by) = (Rejections::default(), Instant::now(), Address::parse("node1:1").unwrap());
+        let mut rejections = Rejections::default();
+        let began = Instant::now();
+        let by = Address::parse("node1:1").unwrap();
         let after = |seconds| began + Duration::from_secs(seconds);
         assert_eq!(rejections.record(Some(&by), began), None);
         assert_eq!(rejections.record(Some(&by), after(9)), None);

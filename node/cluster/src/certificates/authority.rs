@@ -126,7 +126,8 @@ mod tests {
         shown.set(sign(authority, names, now_ms()).unwrap());
         let server = TlsServer::new(shown, &[]).unwrap();
         let (near, far) = tokio::io::duplex(4 << 10);
-        let (client, address) = (TlsClient::new(tls), Address::parse("localhost:7101").unwrap());
+        let client = TlsClient::new(tls);
+        let address = Address::parse("localhost:7101").unwrap();
         tokio::join!(client.connect(&address, near), server.accept(far)).0.map(|_| ())
     }
 
@@ -147,7 +148,8 @@ mod tests {
             assert_eq!(connect(in_file(&directory, trusted), &new).await, Ok(()));
         }
         // CAs created by earlier builds use a different key type.
-        let (params, key) = (authority_params(CLUSTER, 3, now_ms()).unwrap(), KeyPair::generate().unwrap());
+        let params = authority_params(CLUSTER, 3, now_ms()).unwrap();
+        let key = KeyPair::generate().unwrap();
         let certificate = params.self_signed(&key).unwrap().der().to_vec();
         let earlier = Authority { certificate, key: key.serialize_der(), former: None };
         assert_eq!(connect(in_file(&directory, &earlier), &earlier).await, Ok(()));

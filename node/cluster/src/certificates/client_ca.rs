@@ -71,7 +71,8 @@ mod tests {
     #[test]
     fn browsers_are_asked_only_for_certificates_that_can_log_in() {
         let directory = tempfile::tempdir().unwrap();
-        let (path, mut config) = (directory.path().join("clients.pem"), NodeConfig::new("data"));
+        let path = directory.path().join("clients.pem");
+        let mut config = NodeConfig::new("data");
         let request =
             |config: &_, has_registered| Certificates::new(config).unwrap().request_for_browsers(has_registered);
         assert!(matches!(request(&config, false), CertificateRequest::None));

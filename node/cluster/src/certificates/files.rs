@@ -52,7 +52,8 @@ pub enum CertificatesError {
 impl CertificateFiles {
     /// Returns the configured files, if any.
     pub(super) fn of(config: &TlsConfig) -> Option<Self> {
-        let (certificate, key) = (config.cert.clone()?, config.key.clone()?);
+        let certificate = config.cert.clone()?;
+        let key = config.key.clone()?;
         Some(Self { certificate, key, last: Mutex::new(None) })
     }
 
@@ -62,7 +63,8 @@ impl CertificateFiles {
         let read = |path: &PathBuf| {
             std::fs::read(path).map_err(|source| CertificatesError::Read { path: path.clone(), source })
         };
-        let (certificate, key) = (read(&self.certificate)?, read(&self.key)?);
+        let certificate = read(&self.certificate)?;
+        let key = read(&self.key)?;
         let found = (certificate, *quorate_protocol::Fingerprint::of(&key).as_bytes());
         let mut last = self.last.lock();
         if last.as_ref() == Some(&found) {
@@ -96,7 +98,8 @@ mod tests {
     #[test]
     fn renewed_files_are_used_once_both_are_there() {
         let directory = tempfile::tempdir().unwrap();
-        let (certificate, key) = (directory.path().join("node.pem"), directory.path().join("node.key"));
+        let certificate = directory.path().join("node.pem");
+        let key = directory.path().join("node.key");
         let files = CertificateFiles::of(&TlsConfig {
             cert: Some(certificate.clone()),
             key: Some(key.clone()),
@@ -104,7 +107,8 @@ mod tests {
         })
         .unwrap();
         assert!(matches!(files.read_changed(), Err(CertificatesError::Read { .. })));
-        let (first, second) = (pair(), pair());
+        let first = pair();
+        let second = pair();
         std::fs::write(&certificate, &first.0).unwrap();
         std::fs::write(&key, &first.1).unwrap();
         assert!(files.read_changed().unwrap().is_some());

@@ -72,7 +72,8 @@ impl DiskWatch {
     fn sync<E>(&self, path: Arc<Path>, sync: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
         let began = Instant::now();
         self.run("sync", path, sync)?;
-        let (took, mut state) = (began.elapsed(), self.0.lock());
+        let took = began.elapsed();
+        let mut state = self.0.lock();
         state.longest_sync = state.longest_sync.max(Some(took));
         Ok(())
     }

@@ -92,7 +92,9 @@ fn has_successor(outlook: &Outlook<'_>, old: &NodeRow) -> bool {
 impl Controller {
     pub(super) fn decide(&mut self, inputs: Inputs<'_>) -> Decision {
         let Inputs { outlook, rebuild_after, elapsed, planned, avoided } = inputs;
-        let (state, mut decision, mut has_turn) = (outlook.state, Decision::default(), true);
+        let state = outlook.state;
+        let mut decision = Decision::default();
+        let mut has_turn = true;
         self.timers.retain(|node, _| state.node(*node).is_some());
         let successors = state.healing().rejoined.keys().filter_map(|node| state.node(*node));
         let has_no_room = |node| outlook.vitals.get(&node).is_none_or(|vitals| vitals.room_bytes == 0);
@@ -101,12 +103,13 @@ impl Controller {
             .filter(|row| row.join_token != 0 && row.leaving.is_none() && outlook.fitness(row.id) != Fitness::Down);
         decision.commands.extend(started.map(|row| MetadataCommand::Heal(HealingChange::Started(row.id))));
         for row in state.nodes() {
-            let (node, begun) = (row.id, state.healing().rebuilds.get(&row.id).copied());
+            let node = row.id;
+            let begun = state.healing().rebuilds.get(&row.id).copied();
             let timers = self.timers.entry(node).or_default();
             // The planner empties a node that an administrator removes.
             let Some(cause) = (if row.leaving.is_some() { begun } else { cause(outlook, node) }) else {
-                (timers.broken_for, timers.working_for) =
-                    (timers.broken_for.saturating_sub(elapsed), timers.working_for + elapsed);
+                timers.broken_for = timers.broken_for.saturating_sub(elapsed);
+                timers.working_for += elapsed;
                 if begun.is_some() && timers.working_for >= RECOVERED_AFTER.min(rebuild_after) {
                     *timers = Timers::default();
                     let copying = state
@@ -120,8 +123,8 @@ impl Controller {
                 }
                 continue;
             };
-            (timers.broken_for, timers.working_for) =
-                ((timers.broken_for + elapsed).min(rebuild_after), Duration::ZERO);
+            timers.broken_for = (timers.broken_for + elapsed).min(rebuild_after);
+            timers.working_for = Duration::ZERO;
             // The files of a disk that hung at first must be kept, too.
             if cause == RebuildCause::Failed && begun.is_some_and(|begun| begun != cause) {
                 decision.commands.push(MetadataCommand::Heal(HealingChange::Rebuild(node, cause)));

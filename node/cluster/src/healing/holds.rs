@@ -119,7 +119,8 @@ pub(super) fn widespread(state: &MetadataState, fitness: impl Iterator<Item = (N
     {
         nodes.retain(|(node, _)| node != rebuilt);
     }
-    let (unfit, all) = (unfit(&nodes), nodes.len());
+    let unfit = unfit(&nodes);
+    let all = nodes.len();
     (unfit > 1 && 3 * unfit >= all).then(|| {
         format!("{unfit} of {all} nodes are down or unfit, which suggests a common cause; repair them, or remove those that are lost")
     })

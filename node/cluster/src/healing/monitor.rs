@@ -35,11 +35,15 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Assesses this node until it stops.
 pub(crate) async fn assess_fitness(cluster: Arc<Cluster>, member: Arc<Member>) {
-    let (mut verdict, mut syncs, mut ticks) = (Verdict::new(Instant::now()), Window::default(), every(INTERVAL));
+    let mut verdict = Verdict::new(Instant::now());
+    let mut syncs = Window::default();
+    let mut ticks = every(INTERVAL);
     let mut prober = Prober { running: JoinSet::new(), last: Instant::now(), doubts_store: false, troubles: 0 };
     loop {
         ticks.tick().await;
-        let (sample, before, metadata) = (member.healing.disk.sample(), member.healing.own(), member.metadata.raft());
+        let sample = member.healing.disk.sample();
+        let before = member.healing.own();
+        let metadata = member.metadata.raft();
         sample.longest_sync.into_iter().for_each(|time| syncs.record(time));
         prober.advance(&cluster, &member, &sample);
         let waited = sample.oldest.as_ref().map_or(Duration::ZERO, |(_, age)| INTERVAL * *age);
@@ -61,7 +65,9 @@ pub(crate) async fn assess_fitness(cluster: Arc<Cluster>, member: Arc<Member>) {
         let mut others = member.vitals();
         others.remove(&member.identity.node);
         verdict.update(evidence(&member, &sample, &own, &others), Instant::now());
-        (own.fitness, own.cause, own.duration) = (verdict.fitness, verdict.cause.clone(), verdict.since.elapsed());
+        own.fitness = verdict.fitness;
+        own.cause = verdict.cause.clone();
+        own.duration = verdict.since.elapsed();
         let has_just_filled_up =
             verdict.has_just_filled_up(Instant::now(), member.delays.extended(FULL_DISK_REPORT_DELAY));
         member.healing.has_just_filled_up.store(has_just_filled_up, Relaxed);
@@ -93,7 +99,8 @@ fn is_behind_firewall(member: &Member) -> bool {
 }
 
 fn evidence(member: &Member, sample: &Sample, own: &Vitals, others: &BTreeMap<NodeId, Vitals>) -> Evidence {
-    let (metadata, probe_error) = (member.metadata.raft().status(), member.healing.probe_error.lock().clone());
+    let metadata = member.metadata.raft().status();
+    let probe_error = member.healing.probe_error.lock().clone();
     let shortage = probe_error.as_ref().and_then(|error| error.kind.shortage());
     let stopped = metadata
         .failure
@@ -150,7 +157,9 @@ fn report(member: &Member, before: &Vitals, now: &Vitals) {
     if !now.is_withdrawn {
         member.set_notice(HELD, None);
     }
-    let (fitness, cause, withdrawn) = (now.fitness.name(), &now.cause, now.is_withdrawn);
+    let fitness = now.fitness.name();
+    let cause = &now.cause;
+    let withdrawn = now.is_withdrawn;
     match now.fitness.is_unfit() {
         true => tracing::warn!(fitness, cause, withdrawn, "this node is unfit to lead"),
         false => tracing::info!(fitness, cause, "this node works again"),
@@ -190,8 +199,10 @@ impl Prober {
         if !self.running.is_empty() || self.last.elapsed() < if has_doubts { RETRY_INTERVAL } else { IDLE_MAX } {
             return;
         }
-        (self.last, self.troubles) = (Instant::now(), troubles);
-        let (member, doubts_store) = (member.clone(), std::mem::take(&mut self.doubts_store));
+        self.last = Instant::now();
+        self.troubles = troubles;
+        let member = member.clone();
+        let doubts_store = std::mem::take(&mut self.doubts_store);
         let cluster = cluster.clone();
         self.running.spawn_blocking(move || {
             let environment = member.replicas.environment();

@@ -10,7 +10,9 @@ const PROBE: &str = ".probe";
 
 /// Writes, syncs and reads one block. Blocks.
 pub(super) fn logs(environment: &Environment) -> Result<(), StorageFailure> {
-    let (vfs, path, mut block) = (&environment.vfs, environment.directory.join(PROBE), [0; 512]);
+    let vfs = &environment.vfs;
+    let path = environment.directory.join(PROBE);
+    let mut block = [0; 512];
     let file = match vfs.open(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => vfs.create(&path),
         opened => opened,

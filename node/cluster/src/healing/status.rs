@@ -14,7 +14,9 @@ use crate::{
 impl Member {
     /// Returns the fitness of the nodes, and what the cluster does about it.
     pub fn healing_status(&self) -> HealingStatus {
-        let (state, all, mut status) = (self.metadata.state(), self.vitals(), HealingStatus::default());
+        let state = self.metadata.state();
+        let all = self.vitals();
+        let mut status = HealingStatus::default();
         let left_ms = state.healing().paused_until_ms.map(|until_ms| until_ms.saturating_sub(self.clock.now_ms()));
         status.paused_for = left_ms.and_then(|left_ms| u64::try_from(left_ms).ok()).map(Duration::from_millis);
         let dead = Vitals { fitness: Fitness::Down, cause: "it was declared dead".to_owned(), ..Vitals::default() };

@@ -131,7 +131,8 @@ fn hold(member: &Member, outlook: &Outlook<'_>, old: NodeId) -> Option<String> {
                 && (partition.leader.is_none() || 2 * intact <= placed.len())
         };
         let (partition, _) = topic.partitions.iter().zip(&outlook.state.topic(topic.id)?.partitions).find(needs_it)?;
-        let (index, name) = (partition.index, &topic.name);
+        let index = partition.index;
+        let name = &topic.name;
         Some(format!(
             "partition {index} of {name} has no intact majority without it; repair its other replicas, or recover or delete the topic"
         ))

@@ -194,7 +194,8 @@ fn a_rebuilt_node_does_not_hold_the_rebuild_of_the_next() {
 
 #[test]
 fn a_successor_is_added_once_and_inherits_the_key_and_the_pins() {
-    let (mut cluster, key) = (Cluster::new(3, 3), NodeKey([7; 32]));
+    let mut cluster = Cluster::new(3, 3);
+    let key = NodeKey([7; 32]);
     cluster.pin();
     cluster.apply(&MetadataCommand::SetNodeKey { node: NodeId(1), key });
     let rejoin = |token| {
@@ -297,7 +298,8 @@ fn nodes_that_are_all_overloaded_keep_their_work() {
     assert_eq!(slowness(NodeId(1), &own(1), &with_jitter, |_| ms(300)), None);
     assert!(is_slow(900, 1, 1, 10) && !is_slow(900, 1, 1, 200) && !is_slow(200, 1, 1, 1));
     assert!(!can_rely_on(&own(5_000), &peer(3, 1, 1, 3_000)) && can_rely_on(&own(15_000), &peer(3, 1, 1, 3_000)));
-    let (stalled, older_build) = (|disk| Vitals { fitness: Fitness::Stalled, ..own(disk) }, Vitals::default());
+    let stalled = |disk| Vitals { fitness: Fitness::Stalled, ..own(disk) };
+    let older_build = Vitals::default();
     assert!(!can_rely_on(&stalled(5_000), &older_build) && can_rely_on(&stalled(25_000), &older_build));
 }
 

@@ -66,7 +66,8 @@ impl Verdict {
         let (fitness, cause) = match evidence.pop_last() {
             Some(worst) => worst,
             None if self.fitness.is_unfit() => {
-                let (was, seconds) = (self.fitness.name(), self.probation.as_secs());
+                let was = self.fitness.name();
+                let seconds = self.probation.as_secs();
                 (Fitness::Recovering, format!("it was {was}, and regains leadership after {seconds} s without a fault"))
             }
             None if self.fitness == Fitness::Recovering && now < self.since + self.probation => return,
@@ -82,7 +83,9 @@ impl Verdict {
             _ => {}
         }
         if fitness != self.fitness {
-            (self.fitness, self.cause, self.since) = (fitness, cause, now);
+            self.fitness = fitness;
+            self.cause = cause;
+            self.since = now;
         }
     }
 

@@ -110,7 +110,9 @@ impl Peer {
     }
 
     fn was_heard(&mut self, now: Instant) {
-        (self.responded, self.refused_pings, self.doubted) = (now, 0, false);
+        self.responded = now;
+        self.refused_pings = 0;
+        self.doubted = false;
         self.responses = self.responses.saturating_add(1);
     }
 
@@ -184,7 +186,8 @@ impl FailureDetector {
 
     /// Returns true if most other nodes are suspected although they run: they respond to other requests, or their pings are ignored.
     pub(crate) fn is_behind_firewall(&self, responds: impl Fn(NodeId) -> bool, now: Instant) -> bool {
-        let (suspects, peers) = (self.suspects(), self.peers());
+        let suspects = self.suspects();
+        let peers = self.peers();
         let is_ignored =
             |peer: &Peer| peer.one_way_pings.0 > ONE_WAY_PINGS_MAX && now < peer.one_way_pings.1 + EXPECTED_FOR;
         let running = suspects.iter().filter(|node| responds(**node) || peers.get(node).is_some_and(is_ignored));
@@ -206,11 +209,13 @@ impl FailureDetector {
 
     /// Saves the suspects of another node.
     fn record_suspects(&self, from: NodeId, suspects: Vec<NodeId>, now: Instant) {
-        let (suspects, mut peers) = (suspects.into_iter().collect::<BTreeSet<_>>(), self.peers());
+        let suspects = suspects.into_iter().collect::<BTreeSet<_>>();
+        let mut peers = self.peers();
         let is_new = !peers.contains_key(&from);
         let peer = peers.entry(from).or_insert_with(|| Peer::new(now));
         let news = is_new || peer.suspects != suspects;
-        (peer.suspects, peer.reported) = (suspects, now);
+        peer.suspects = suspects;
+        peer.reported = now;
         drop(peers);
         if news {
             self.changed.send_modify(|count| *count += 1);
@@ -242,7 +247,8 @@ impl FailureDetector {
     /// Returns a suspect that another node can reach, if this node has at least as many broken links as that one. Both ends of a
     /// single broken link therefore get a result.
     pub(crate) fn cut_off_from(&self) -> Option<NodeId> {
-        let (ours, peers) = (self.suspects(), self.peers());
+        let ours = self.suspects();
+        let peers = self.peers();
         let witnesses = witnesses(&peers, &ours);
         let agreeing = |node: &NodeId| (*node, witnesses.iter().filter(|peer| peer.suspects.contains(node)).count());
         let running: Vec<_> = ours.iter().map(agreeing).filter(|(_, agreeing)| *agreeing < witnesses.len()).collect();
@@ -256,7 +262,8 @@ impl FailureDetector {
 
     /// Returns true if this node can reach a majority of each of these voter sets.
     pub(crate) fn reaches_majority(&self, us: NodeId, quorums: &[Members]) -> bool {
-        let (suspects, peers) = (self.suspects(), self.peers());
+        let suspects = self.suspects();
+        let peers = self.peers();
         let reached = |node: &&NodeId| **node == us || !suspects.contains(*node) && peers.contains_key(*node);
         quorums.iter().all(|voters| voters.values().filter(reached).count() * 2 > voters.len())
     }

@@ -97,7 +97,8 @@ impl Leaders {
 
 /// Transfers the leadership of partitions that other nodes should lead, until this node stops.
 pub(crate) async fn balance_leadership(member: Arc<Member>) {
-    let (mut seen, mut applied_ends) = ((Vec::new(), Instant::now()), VecDeque::new());
+    let mut seen = (Vec::new(), Instant::now());
+    let mut applied_ends = VecDeque::new();
     let mut preferred_before: Option<Preferred> = None;
     let mut leaders = Leaders::default();
     let mut resignation: Option<Resignation> = None;
@@ -107,7 +108,8 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
     loop {
         ticks.tick().await;
         member.relieve_damaged_leaders().await;
-        let (applied_end, state) = (*member.metadata.applied_end().borrow(), member.metadata.state());
+        let applied_end = *member.metadata.applied_end().borrow();
+        let state = member.metadata.state();
         let loads = state.loads(&member.fittest(member.live_nodes()));
         let eligible: Vec<NodeId> =
             loads.iter().filter(|load| load.live && load.takes_leaders).map(|load| load.node).collect();

@@ -174,7 +174,8 @@ impl Elections {
     /// Determines whether the leader of a replica is gone. Also makes a local leader reject proposals while it cannot
     /// reach a majority.
     fn check_replica(&mut self, member: &Member, replica: &RaftReplica) {
-        let (us, now) = (member.identity.node, Instant::now());
+        let us = member.identity.node;
+        let now = Instant::now();
         let watch = self.watched.entry(replica.id()).or_insert_with(|| Watch::new(member, replica, None, now));
         if !replica.is_current(&watch.ballot) {
             let was_waiting = watch.gone.is_some() && watch.ballot.is_elected();
@@ -191,7 +192,8 @@ impl Elections {
         if is_gone(member, replica.id(), watch) {
             watch.gone.get_or_insert(now);
         } else {
-            (watch.gone, watch.rank) = (None, None);
+            watch.gone = None;
+            watch.rank = None;
         }
         match is_settled(member, replica.id(), watch, report) {
             true => self.unsettled.remove(&replica.id()),
@@ -290,7 +292,9 @@ impl Watch {
         let head_start = if ballot.is_elected() { Duration::ZERO } else { 2 * writes };
         let is_candidate = !ballot.is_elected() && ballot.candidate() == replica.id();
         let stood = previous.and_then(|previous| previous.stood).filter(|_| is_candidate);
-        let (doubt, gone, rank) = (None, None, None);
+        let doubt = None;
+        let gone = None;
+        let rank = None;
         Self { ballot, since: now, doubt, gone, rank, head_start, next: now, stood, failures, election_timeout }
     }
 
@@ -336,7 +340,8 @@ fn followers_are_current(member: &Member, leader: &PartitionReplica) -> bool {
 /// Returns true if the replica's leader is gone, as far as this node knows, and the replica may stand for election.
 fn is_gone(member: &Member, replica: ReplicaId, watch: &Watch) -> bool {
     let Watch { ballot, since, doubt, .. } = watch;
-    let (us, known) = (member.identity.node, since.elapsed());
+    let us = member.identity.node;
+    let known = since.elapsed();
     if !is_electable(member, replica, ballot) || !matches!(ballot.role, Role::Follower | Role::Candidate) {
         return false;
     }

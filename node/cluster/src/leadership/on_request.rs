@@ -60,7 +60,8 @@ impl Member {
         partitions: &BTreeSet<PartitionId>,
         deadline: Instant,
     ) -> BTreeMap<PartitionId, Election> {
-        let (preferred, state) = (prefer(self, u64::MAX).await, self.metadata.state());
+        let preferred = prefer(self, u64::MAX).await;
+        let state = self.metadata.state();
         let loads = state.loads(&self.fittest(self.live_nodes()));
         let may_lead = |node: NodeId| loads.iter().any(|load| load.node == node && load.live && load.takes_leaders);
         let mut elections = BTreeMap::new();

@@ -52,7 +52,8 @@ impl Member {
     /// Returns the possible successors of a local leader: voters on nodes that respond, have disk space and may lead. They
     /// are fitter than `limit`, and unfit only if there are no others.
     fn candidates(&self, replica: &RaftReplica, limit: Fitness) -> Vec<Candidate> {
-        let (state, suspects) = (self.metadata.state(), self.detector.suspects());
+        let state = self.metadata.state();
+        let suspects = self.detector.suspects();
         let may_lead = |node: NodeId| {
             state.node(node).is_some_and(|row| !row.drained && row.leaving.is_none())
                 && self.fitness_of(node) < limit
@@ -186,7 +187,8 @@ impl Resignation {
             tracing::info!(count = partitions.len(), "{message}");
         }
         self.waiting = partitions;
-        let (node, kind) = (member.identity.node, STILL_LEADS.to_owned());
+        let node = member.identity.node;
+        let kind = STILL_LEADS.to_owned();
         let condition = Condition { node, kind, unhealthy: false, message };
         member.task_conditions.set(STILL_LEADS, (!waiting.is_empty()).then_some(condition));
     }

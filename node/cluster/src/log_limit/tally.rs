@@ -68,7 +68,10 @@ mod tests {
 
     /// Returns the lines for events at the given interval. Each deferred line is written when it is due.
     fn lines(events: u64, apart: Duration) -> Vec<Line> {
-        let (mut tally, mut now, mut lines, mut due_at) = (Tally::new(), Instant::now(), Vec::new(), None);
+        let mut tally = Tally::new();
+        let mut now = Instant::now();
+        let mut lines = Vec::new();
+        let mut due_at = None;
         for event in 1..=events {
             if due_at.is_some_and(|due_at| now >= due_at) {
                 lines.extend(tally.rest(now));
@@ -105,7 +108,8 @@ mod tests {
 
     #[test]
     fn a_line_that_nobody_has_asked_for_comes_with_the_next_event() {
-        let (mut tally, began) = (Tally::new(), Instant::now());
+        let mut tally = Tally::new();
+        let began = Instant::now();
         assert_eq!(tally.count(&"a", began), Outcome::Due((1, "a".to_owned())));
         assert_eq!(tally.count(&"b", began), Outcome::DueAt(began + INTERVAL));
         assert_eq!(tally.rest(began), None, "not yet");

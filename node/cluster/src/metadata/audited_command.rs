@@ -234,13 +234,15 @@ mod tests {
 
     #[test]
     fn an_auditor_reads_what_was_changed_but_no_secret() {
-        let (topic, name) = (TopicId(1), TopicName::parse("shop/orders").unwrap());
+        let topic = TopicId(1);
+        let name = TopicName::parse("shop/orders").unwrap();
         let alteration = TopicAlteration { partitions: Some(3), retention_bytes: Some(None), ..Default::default() };
         let words = |command| described(&MetadataState::default(), &command);
         let alter = MetadataCommand::AlterTopic { topic, name, alteration, live: Vec::new() };
         let expected = ("topic.alter", "topic:shop/orders", "partitions=3 retention_bytes=unlimited");
         assert_eq!(words(alter), Some((expected.0, expected.1.to_owned(), expected.2.to_owned())));
-        let (name, alteration) = (TopicName::parse("orders").unwrap(), TopicAlteration::default());
+        let name = TopicName::parse("orders").unwrap();
+        let alteration = TopicAlteration::default();
         let options = TopicOptionChanges::new().reset("flush.ms").set("retention.ms", 5);
         let alter = MetadataCommand::AlterTopicWithOptions { topic, name, alteration, options, live: Vec::new() };
         assert_eq!(words(alter).unwrap().2, "retention.ms=5 flush.ms=default");

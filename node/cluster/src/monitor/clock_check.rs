@@ -20,7 +20,8 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// Periodically compares the clocks of the nodes, and logs a warning when this node's clock is wrong.
 pub(crate) async fn compare_clocks(member: Arc<Member>) {
     let clock = &member.clock;
-    let (mut saved, mut logged) = (clock.since_ms(), None);
+    let mut saved = clock.since_ms();
+    let mut logged = None;
     let mut saved_at = None::<Instant>;
     let mut ticks = every(INTERVAL);
     loop {

@@ -25,7 +25,8 @@ const CLIENT_KEYS_WARNING: usize = 5_000;
 impl Member {
     /// Builds this node's report for the other nodes.
     pub(crate) fn report(&self) -> NodeReport {
-        let (clock_ms, shared_since_ms) = (self.clock.own_ms(), self.clock.since_ms());
+        let clock_ms = self.clock.own_ms();
+        let shared_since_ms = self.clock.since_ms();
         NodeReport { clock_ms, shared_since_ms, conditions: self.own_conditions() }
     }
 

@@ -44,11 +44,13 @@ mod tests {
     fn what_other_machines_cannot_reach_is_no_concern_nor_what_is_closed() {
         let open = |listen: &str, peer_listen: &str, is_open, is_sealed| {
             let mut config = NodeConfig::new("data");
-            (config.listen, config.peer_listen) =
-                (Address::parse(listen).unwrap(), Address::parse(peer_listen).unwrap());
+            config.listen = Address::parse(listen).unwrap();
+            config.peer_listen = Address::parse(peer_listen).unwrap();
             open_address(&config, is_open, is_sealed).map(ToString::to_string)
         };
-        let (client, peer, here) = ("10.0.0.1:7101", "10.0.0.1:7201", "localhost:1");
+        let client = "10.0.0.1:7101";
+        let peer = "10.0.0.1:7201";
+        let here = "localhost:1";
         assert_eq!(open(here, "[::1]:2", true, false), None);
         assert_eq!(open(client, peer, true, false).as_deref(), Some(client));
         assert_eq!(open(client, here, true, false).as_deref(), Some(client));

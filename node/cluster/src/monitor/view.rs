@@ -110,7 +110,9 @@ impl Snapshot {
     fn page(&self, metadata_index: u64, after: Option<&TopicName>, is_seen: impl Fn(&TopicRow) -> bool) -> TopicsPage {
         let mut rows =
             self.view.state.topics().filter(|row| after.is_none_or(|after| row.name > *after) && is_seen(row));
-        let (mut topics, mut bytes, mut next) = (Vec::new(), 0, None);
+        let mut topics = Vec::new();
+        let mut bytes = 0;
+        let mut next = None;
         for topic in rows.by_ref().map(|row| self.topic(row)) {
             // A topic that cannot be encoded never gets into the metadata.
             bytes += quorate_protocol::encoded_size(&topic).unwrap_or(u64::MAX);

@@ -113,7 +113,8 @@ mod tests {
         for id in 1..=3 {
             let address = Address::parse(&format!("10.0.0.{id}:7201")).unwrap();
             let place = NodePlace { client_address: address.clone(), peer_address: address, rack: None };
-            let (node, metadata_replica) = (NodeId(id), ReplicaId(id));
+            let node = NodeId(id);
+            let metadata_replica = ReplicaId(id);
             state.apply(&MetadataCommand::RegisterNode { node, metadata_replica, place, levels: LEVELS }, id);
             if id < 3 {
                 state.apply(&MetadataCommand::SetNodeKey { node, key: NodeKey([id as u8; 32]) }, 3 + id);

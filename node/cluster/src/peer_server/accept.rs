@@ -68,7 +68,8 @@ fn access(cluster: &Cluster, key: Option<NodeKey>, who: &Greeting) -> PeerAccess
 
 /// Waits until a change of the trusted keys revokes the access of the peer.
 pub(super) async fn until_untrusted(cluster: &Cluster, secured: Option<Secured>, who: &Greeting) {
-    let (mut changes, key) = (cluster.keyring().changes(), secured.map(|secured| secured.peer_key));
+    let mut changes = cluster.keyring().changes();
+    let key = secured.map(|secured| secured.peer_key);
     loop {
         changes.borrow_and_update();
         if access(cluster, key, who) == PeerAccess::Untrusted {

@@ -148,13 +148,15 @@ mod tests {
             let unsent = responses.clone();
             tokio::spawn(async move { unsent.write(near).await });
             for group in 0..GROUPS {
-                let (from, to) = (ReplicaId(group), ReplicaId(GROUPS + group));
+                let from = ReplicaId(group);
+                let to = ReplicaId(GROUPS + group);
                 let key = SessionKey { kind: GroupKind::Partition, from, to, number: group };
                 let session = SessionResponses { key, lane: responses.clone() };
                 tokio::spawn(async move { session.take(Bytes::from(vec![7; 30])).await });
             }
             let mut reader = FrameReader::new(far);
-            let (mut answered, mut ended) = (0, 0);
+            let mut answered = 0;
+            let mut ended = 0;
             while ended < GROUPS {
                 match reader.next().await.unwrap().kind {
                     LaneFrameKind::Response => answered += 1,

@@ -94,7 +94,8 @@ impl PeerServer {
                 Err(error) => return log_limit::REJECTED_PEER.count(error),
             };
         self.secured = link.secured;
-        let (cluster, secured) = (self.cluster.clone(), link.secured);
+        let cluster = self.cluster.clone();
+        let secured = link.secured;
         // Forwarded clients have their own slots: there may be many, and nodes must still be able to connect.
         let _slot = (purpose != Purpose::Client).then_some(slot);
         if purpose == Purpose::Rpc

@@ -81,7 +81,8 @@ pub(crate) async fn send(stream: &mut Stream, message: &impl Serialize) -> Resul
 pub(crate) async fn receive<T: DeserializeOwned>(stream: &mut Stream) -> Result<T, HandshakeError> {
     let corrupted = || io::Error::new(io::ErrorKind::InvalidData, "the handshake was corrupted in transit");
     let read = async {
-        let (size, checksum) = (usize::from(stream.read_u16().await?), stream.read_u32().await?);
+        let size = usize::from(stream.read_u16().await?);
+        let checksum = stream.read_u32().await?;
         if size > BODY_BYTES_MAX {
             return Err(corrupted());
         }

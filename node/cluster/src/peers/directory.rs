@@ -132,7 +132,8 @@ impl Directory {
     /// of a node's last response, and `leaves` is true if this node is scheduled for removal.
     pub(crate) fn stop_if_removed(&self, us: NodeId, last_heard: impl Fn(NodeId) -> Option<Instant>, leaves: bool) {
         let others = self.nodes().into_iter().filter(|node| *node != us).map(|node| (node, last_heard(node)));
-        let (others, now) = (others.collect(), Instant::now());
+        let others = others.collect();
+        let now = Instant::now();
         if self.removal.lock().is_confirmed(&others, leaves, now) {
             self.expel(if leaves { Expulsion::Removed } else { Expulsion::Disowned });
         } else if let Some(address) = self.duplicates.lock().displaced_by(&others, now) {

@@ -65,7 +65,8 @@ mod tests {
 
     /// Returns true if a process stops after the first `rejecting` peers have rejected it at these seconds.
     fn stops(rejecting: u64, accepting: u64, seconds: &[u64]) -> bool {
-        let (mut duplicates, began) = (Duplicates::default(), Instant::now());
+        let mut duplicates = Duplicates::default();
+        let began = Instant::now();
         let mut now = began;
         for second in seconds {
             now = began + Duration::from_secs(*second);
@@ -87,7 +88,8 @@ mod tests {
 
     #[test]
     fn a_copy_is_reported_for_ten_minutes() {
-        let (mut duplicates, now) = (Duplicates::default(), Instant::now());
+        let mut duplicates = Duplicates::default();
+        let now = Instant::now();
         duplicates.record_copy(Address::parse("copy:7201").unwrap(), now);
         assert!(duplicates.copy(now + REPORTED_FOR / 2).is_some() && duplicates.copy(now + REPORTED_FOR).is_none());
     }

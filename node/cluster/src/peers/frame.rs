@@ -147,7 +147,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             _ => return Err(malformed("unknown group kind")),
         };
         prefix.advance(2);
-        let (from, to) = (ReplicaId(prefix.get_u64_le()), ReplicaId(prefix.get_u64_le()));
+        let from = ReplicaId(prefix.get_u64_le());
+        let to = ReplicaId(prefix.get_u64_le());
         let session = SessionKey { kind: group, from, to, number: prefix.get_u64_le() };
         let checksum = prefix.get_u32_le();
         let body = self.body(size).await?;

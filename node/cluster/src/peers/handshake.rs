@@ -274,7 +274,8 @@ pub(crate) async fn respond(
         let version = us.versions.common(hello.who.versions);
         let purpose = version.and_then(|version| Purpose::from_code(hello.code, version));
         let access = authorize(&hello.who);
-        let (is_join_only, is_rpc) = (access == PeerAccess::JoinOnly, purpose == Some(Purpose::Rpc));
+        let is_join_only = access == PeerAccess::JoinOnly;
+        let is_rpc = purpose == Some(Purpose::Rpc);
         let status = match (us.cluster, hello.who.cluster) {
             // Send nothing: an untrusted peer must not even learn which node this is.
             _ if access == PeerAccess::Untrusted => {
@@ -329,7 +330,8 @@ mod tests {
         them: Greeting,
     ) -> (Result<Greeting, HandshakeError>, Result<Caller, HandshakeError>) {
         let (near, far) = tokio::io::duplex(256);
-        let (mut near, mut far): (Stream, Stream) = (Box::new(near), Box::new(far));
+        let mut near: Stream = Box::new(near);
+        let mut far: Stream = Box::new(far);
         tokio::join!(greet(&mut near, us, to, purpose), respond(&mut far, &[], them, authorize))
     }
 
@@ -401,7 +403,8 @@ mod tests {
         assert!(message.is_empty(), "{message:?}");
         for (purpose, accepted) in [(Purpose::Rpc, true), (Purpose::Append, false)] {
             let (near, far) = tokio::io::duplex(256);
-            let (mut near, mut far): (Stream, Stream) = (Box::new(near), Box::new(far));
+            let mut near: Stream = Box::new(near);
+            let mut far: Stream = Box::new(far);
             let join_only = respond(&mut far, &[], member(7, 2), |_| PeerAccess::JoinOnly);
             let greeted = tokio::join!(greet(&mut near, member(7, 1), None, purpose), join_only);
             assert_eq!((greeted.0.is_ok(), greeted.1.is_ok()), (accepted, accepted));
@@ -413,7 +416,8 @@ mod tests {
         for (ours, theirs, chosen) in
             [((5, 6), (6, 6), 6), ((6, 7), (5, 6), 6), ((3, 9), (4, 8), 8), ((6, 6), (2, 9), 6)]
         {
-            let (us, them) = (speaking(1, ours.0, ours.1), speaking(2, theirs.0, theirs.1));
+            let us = speaking(1, ours.0, ours.1);
+            let them = speaking(2, theirs.0, theirs.1);
             let (greeted, answered) = shake(us, Some(NodeId(2)), Purpose::Append, them).await;
             assert_eq!(greeted.unwrap().versions, PeerVersions { min: chosen, max: chosen });
             assert!(answered.is_ok());
@@ -425,7 +429,8 @@ mod tests {
         for (ours, theirs, expected) in
             [((5, 5), (6, 6), "(ours 5, theirs 6)"), ((7, 9), (5, 6), "(ours 7 to 9, theirs 5 to 6)")]
         {
-            let (us, them) = (speaking(1, ours.0, ours.1), speaking(2, theirs.0, theirs.1));
+            let us = speaking(1, ours.0, ours.1);
+            let them = speaking(2, theirs.0, theirs.1);
             let (greeted, answered) = shake(us, Some(NodeId(2)), Purpose::Append, them).await;
             let message = greeted.unwrap_err().to_string();
             assert!(message.contains(expected) && message.contains("upgrade the older node"), "{message}");

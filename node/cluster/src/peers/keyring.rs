@@ -109,7 +109,8 @@ pub(super) mod tests {
 
     #[test]
     fn a_restarted_node_trusts_whom_it_trusted_before() {
-        let (directory, store) = (tempfile::tempdir().unwrap(), Arc::default());
+        let directory = tempfile::tempdir().unwrap();
+        let store = Arc::default();
         let keyring = open(&directory, &store);
         assert_eq!(*keyring.trusted(), PeersRow::default());
         let keys = [(NodeId(1), keyring.own())].into();

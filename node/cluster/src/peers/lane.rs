@@ -65,7 +65,8 @@ impl Lane {
             is_secured,
             replaced: Notify::new(),
         });
-        let (writes, reads) = (lane.clone(), lane.clone());
+        let writes = lane.clone();
+        let reads = lane.clone();
         let writer = tokio::spawn(async move { writes.fail(&writes.requests.write(writer).await) });
         tokio::spawn(async move {
             let error = tokio::select! {
@@ -194,7 +195,8 @@ mod tests {
         let (near, far, writes) = counted();
         let (near, far): (Stream, Stream) = match with_tls {
             true => {
-                let (us, them) = (keyring(None, &[]), keyring(None, &[]));
+                let us = keyring(None, &[]);
+                let them = keyring(None, &[]);
                 let (near, far) = tokio::join!(us.tls().connect(near), them.tls().accept(far));
                 (Box::new(near.unwrap().0), Box::new(far.unwrap().0))
             }
@@ -204,7 +206,8 @@ mod tests {
         let lane = Lane::start(PeerLink { stream: near, secured: None });
         let appends: Vec<_> = (0..GROUPS)
             .map(|group| {
-                let (from, to) = (ReplicaId(group), ReplicaId(GROUPS + group));
+                let from = ReplicaId(group);
+                let to = ReplicaId(GROUPS + group);
                 let route = Route { kind: GroupKind::Partition, from, to, node: NodeId(2) };
                 let session = lane.open_session(route).unwrap();
                 tokio::spawn(async move {

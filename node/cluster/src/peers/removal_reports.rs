@@ -81,7 +81,8 @@ mod tests {
     /// Returns the seconds until node 1 accepts its removal, if `liars` report it every second and `answering` respond
     /// normally.
     fn believes(others: &[u64], liars: &[u64], answering: &[u64], leaves: bool) -> Option<u64> {
-        let (mut reports, began) = (RemovalReports::default(), Instant::now());
+        let mut reports = RemovalReports::default();
+        let began = Instant::now();
         (0..600).find(|second| {
             let now = began + *second as u32 * SECOND;
             for node in liars {
@@ -115,7 +116,8 @@ mod tests {
 
     #[test]
     fn two_nodes_at_one_address_count_as_one_and_who_answers_again_takes_it_back() {
-        let (mut reports, now) = (RemovalReports::default(), Instant::now());
+        let mut reports = RemovalReports::default();
+        let now = Instant::now();
         let others = |heard| BTreeMap::from([(NodeId(2), None), (NodeId(3), None), (NodeId(4), heard)]);
         assert!(reports.record(NodeId(2), &address(2), now) && reports.record(NodeId(3), &address(2), now));
         assert!(!reports.record(NodeId(2), &address(2), now) && !reports.is_confirmed(&others(None), false, now));

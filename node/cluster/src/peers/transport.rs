@@ -128,7 +128,9 @@ impl NodeTransport {
         if slot.backoff.waits(Instant::now()) {
             return Err(PeerUnreachable(format!("node {node} was unreachable on the last attempt")));
         }
-        let (dialer, us, directory) = (self.dialer.clone(), self.us, self.directory.clone());
+        let dialer = self.dialer.clone();
+        let us = self.us;
+        let directory = self.directory.clone();
         // In its own task: connecting takes several round trips, and a heartbeat may time out before they complete.
         let connecting = tokio::spawn(async move {
             match connect(&dialer, &address, us, Some(node), kind.purpose()).await {

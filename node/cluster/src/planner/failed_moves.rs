@@ -168,7 +168,9 @@ mod tests {
         let address = Address::parse("localhost:1").unwrap();
         let place = NodePlace { client_address: address.clone(), peer_address: address, rack: None };
         for id in 1..=4 {
-            let (node, metadata_replica, place) = (NodeId(id), ReplicaId(id), place.clone());
+            let node = NodeId(id);
+            let metadata_replica = ReplicaId(id);
+            let place = place.clone();
             state.apply(&MetadataCommand::RegisterNode { node, metadata_replica, place, levels: LEVELS }, id);
         }
         let config = TopicConfig { partitions: 1, replication_factor: 1, ..TopicConfig::default() };
@@ -207,7 +209,9 @@ mod tests {
 
     #[test]
     fn a_new_replica_that_fails_is_given_up_and_its_node_is_left_alone_for_longer_each_time() {
-        let (mut state, mut failed_moves, began) = (moving(), FailedMoves::default(), Instant::now());
+        let mut state = moving();
+        let mut failed_moves = FailedMoves::default();
+        let began = Instant::now();
         let all = [1, 2, 3, 4];
         assert_eq!(look(&mut failed_moves, &mut state, &all, true, began), (0, vec![]), "it may just be starting");
         assert_eq!(look(&mut failed_moves, &mut state, &all, false, began + FAILED_FOR), (0, vec![]), "it runs now");
@@ -227,7 +231,9 @@ mod tests {
 
     #[test]
     fn one_whose_node_is_away_is_given_up_where_another_node_could_have_it() {
-        let (mut state, mut failed_moves, began) = (moving(), FailedMoves::default(), Instant::now());
+        let mut state = moving();
+        let mut failed_moves = FailedMoves::default();
+        let began = Instant::now();
         assert_eq!(look(&mut failed_moves, &mut state, &[1], false, began), (0, vec![]));
         assert_eq!(
             look(&mut failed_moves, &mut state, &[1], false, began + 2 * AWAY_FOR),
@@ -242,7 +248,9 @@ mod tests {
 
     #[test]
     fn a_move_that_cannot_be_taken_back_is_not_asked_for_all_the_time() {
-        let (mut state, mut failed_moves, began) = (moving(), FailedMoves::default(), Instant::now());
+        let mut state = moving();
+        let mut failed_moves = FailedMoves::default();
+        let began = Instant::now();
         let live = [1, 2].map(NodeId);
         let mut asked = 0;
         for tenths in 0..600 {

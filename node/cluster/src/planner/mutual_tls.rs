@@ -70,7 +70,8 @@ mod tests {
         let mut state = MetadataState::default();
         let address = Address::parse("10.0.0.1:7201").unwrap();
         let place = NodePlace { client_address: address.clone(), peer_address: address, rack: None };
-        let (node, metadata_replica) = (NodeId(1), ReplicaId(1));
+        let node = NodeId(1);
+        let metadata_replica = ReplicaId(1);
         let formed = PeersRow { security: Some(PeerSecurity::Sealed), ..PeersRow::default() };
         state.apply(&MetadataCommand::RegisterNode { node, metadata_replica, place, levels: LEVELS }, 1);
         state.apply(&MetadataCommand::SetNodeKey { node, key: NodeKey([1; 32]) }, 2);

@@ -67,12 +67,14 @@ pub(crate) async fn plan_moves(cluster: Arc<Cluster>, member: Arc<Member>) {
     // New replicas whose reassignments were canceled at the switching step. Each is canceled only once: if it is
     // already a voter, its reassignment continues.
     let mut asked_back: BTreeSet<ReplicaId> = BTreeSet::new();
-    let (mut suspects, mut failed_moves) = (SuspectReplicas::default(), FailedMoves::default());
+    let mut suspects = SuspectReplicas::default();
+    let mut failed_moves = FailedMoves::default();
     let mut rebuilds = Rebuilds::default();
     let mut ticks = LeaderTicks::new(INTERVAL);
     loop {
         if ticks.tick(&member).await == Leadership::Gained {
-            (planned, rebuilds) = (None, Rebuilds::default());
+            planned = None;
+            rebuilds = Rebuilds::default();
         }
         rebuilds.advance(&cluster, &member, failed_moves.paused()).await;
         let state = member.metadata.state();
@@ -171,7 +173,8 @@ async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, awaits_paused: bo
         let even = state.is_evening() && awaited.iter().all(|node| planning.fitness_of(*node) == Fitness::Full);
         let capacity = limits::MOVES_PER_COMMAND_MAX.saturating_sub(state.moves().count());
         let goal = if even { Goal::Even } else { Goal::Required };
-        let (partitions, mut nodes) = (planning.weighed(state.planned()), state.loads(&planning.storing_nodes()));
+        let partitions = planning.weighed(state.planned());
+        let mut nodes = state.loads(&planning.storing_nodes());
         let disks = planning.disks(&planning.view());
         for load in &mut nodes {
             load.takes_more &= !paused.contains(&load.node);

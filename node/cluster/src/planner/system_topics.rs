@@ -30,7 +30,8 @@ const AUDIT_SEGMENT_BYTES: u64 = 16 << 20;
 pub(crate) fn due(state: &MetadataState, live: &[NodeId]) -> Vec<MetadataCommand> {
     let staying = state.staying();
     let altered = state.topics().filter(|topic| topic.name.is_system()).filter_map(|topic| {
-        let (has, least) = (topic.config.replication_factor, replication_factor(staying));
+        let has = topic.config.replication_factor;
+        let least = replication_factor(staying);
         // A user may have set more than the default, but there cannot be more replicas than nodes.
         let most = u32::try_from(staying).unwrap_or(u32::MAX).max(1);
         let wanted = has.clamp(least, most);
@@ -81,7 +82,8 @@ pub async fn set_leaving(
             return Ok((MetadataReply::Refused(rejection), index));
         }
         member.metadata.wait_applied(index, limits::METADATA_WAIT_MAX).await;
-        let (state, live) = (member.metadata.state(), member.live_nodes());
+        let state = member.metadata.state();
+        let live = member.live_nodes();
         for topic in own.iter().filter_map(|name| state.topic_named(name)) {
             member.execute(&set_factor(topic, left, &live), deadline).await?;
         }
@@ -104,7 +106,9 @@ mod tests {
         let address = Address::parse("localhost:1").unwrap();
         let place = NodePlace { client_address: address.clone(), peer_address: address, rack: None };
         for id in 1..=nodes {
-            let (node, metadata_replica, place) = (NodeId(id), ReplicaId(id), place.clone());
+            let node = NodeId(id);
+            let metadata_replica = ReplicaId(id);
+            let place = place.clone();
             state.apply(&MetadataCommand::RegisterNode { node, metadata_replica, place, levels: LEVELS }, id);
         }
         for name in [TopicName::consumer_groups(), TopicName::parse("orders").unwrap()] {

@@ -35,7 +35,8 @@ pub(crate) async fn keep_metadata_voters(member: Arc<Member>) {
         if !std::mem::take(&mut has_added) && ticks.tick(&member).await == Leadership::Gained {
             leads_since = Instant::now();
         }
-        let (group, vitals) = (member.metadata.raft(), member.vitals());
+        let group = member.metadata.raft();
+        let vitals = member.vitals();
         let members = group.members();
         let heard = |node: NodeId| {
             // Only a voter gets the benefit of the doubt. A new leader would otherwise take long-dead nodes for candidates.
@@ -170,7 +171,8 @@ mod tests {
             let members = GroupMembers { voters, committed: true, ..GroupMembers::default() };
             let mut cluster = Self { state: MetadataState::default(), members, dead: BTreeSet::new() };
             for id in 1..=3 {
-                let (node, metadata_replica) = (NodeId(id), ReplicaId(id));
+                let node = NodeId(id);
+                let metadata_replica = ReplicaId(id);
                 cluster.apply(&MetadataCommand::RegisterNode {
                     node,
                     metadata_replica,
@@ -234,7 +236,9 @@ mod tests {
 
     #[test]
     fn a_fourth_seed_becomes_a_learner_only_after_it_has_registered() {
-        let (mut cluster, node, metadata_replica) = (Cluster::new(), NodeId(4), ReplicaId(4));
+        let mut cluster = Cluster::new();
+        let node = NodeId(4);
+        let metadata_replica = ReplicaId(4);
         cluster.members.voters.insert(metadata_replica, node);
         assert_eq!(cluster.settle(), (vec![1, 2, 3, 4], vec![]));
         cluster.apply(&MetadataCommand::RegisterNode { node, metadata_replica, place: place(), levels: LEVELS });
@@ -246,7 +250,8 @@ mod tests {
         let mut cluster = Cluster::new();
         cluster.state = MetadataState::default();
         assert_eq!(cluster.settle(), (vec![1, 2, 3], vec![]));
-        let (node, metadata_replica) = (NodeId(1), ReplicaId(1));
+        let node = NodeId(1);
+        let metadata_replica = ReplicaId(1);
         cluster.apply(&MetadataCommand::RegisterNode { node, metadata_replica, place: place(), levels: LEVELS });
         assert_eq!(cluster.settle(), (vec![1, 2, 3], vec![]));
     }

@@ -145,7 +145,8 @@ mod tests {
 
     #[test]
     fn the_most_urgent_pass_is_first_and_the_others_take_turns() {
-        let (cleaner, now) = (Cleaner::default(), Instant::now());
+        let cleaner = Cleaner::default();
+        let now = Instant::now();
         check(&cleaner, &[(1, DirtyRatio), (2, DirtyRatio), (3, DirtyRatio), (5, DirtyRatio)], now);
         assert_eq!(cleaner.take(), Some(ReplicaId(1)));
         cleaner.end(ReplicaId(1), PassEnd::Abandoned, now);
@@ -158,7 +159,8 @@ mod tests {
 
     #[test]
     fn the_delay_after_failures_doubles_up_to_a_limit() {
-        let (cleaner, began) = (Cleaner::default(), Instant::now());
+        let cleaner = Cleaner::default();
+        let began = Instant::now();
         let fails_at = |second: &u32| {
             let now = began + *second * SECOND;
             check(&cleaner, &[(1, Requested)], now);

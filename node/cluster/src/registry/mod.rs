@@ -179,7 +179,8 @@ impl Replicas {
 
     /// Returns the directories that may have files of a partition, each with its replica; `None` during startup.
     pub(crate) fn logs_of(&self, partition: PartitionId) -> Option<Vec<(PathBuf, ReplicaId)>> {
-        let (is_started, logs) = (self.all_started(), self.logs.lock());
+        let is_started = self.all_started();
+        let logs = self.logs.lock();
         let logs = logs.range((partition, ReplicaId(0))..=(partition, ReplicaId(u64::MAX)));
         is_started
             .then(|| logs.map(|((_, log), replica)| (self.environment.replica_directory(*log), *replica)).collect())
@@ -280,7 +281,8 @@ impl Replicas {
             return;
         }
         drop(stopped);
-        let (records, id) = (self.records.clone(), replica);
+        let records = self.records.clone();
+        let id = replica;
         let record = tokio::task::spawn_blocking(move || records.get(id)).await;
         match record {
             Ok(Ok(Some(record))) => {
@@ -336,8 +338,11 @@ impl Replicas {
     /// Stops a replica and deletes its files and its record. Only for replicas with a committed tombstone.
     pub(crate) async fn delete(&self, record: &ReplicaRecord) -> Result<(), String> {
         self.stop(record.replica).await?;
-        let (group, log) = (record.group, record.log);
-        let (environment, records, record) = (self.environment.clone(), self.records.clone(), record.clone());
+        let group = record.group;
+        let log = record.log;
+        let environment = self.environment.clone();
+        let records = self.records.clone();
+        let record = record.clone();
         let delete = move || {
             let directory = environment.replica_directory(record.log);
             if environment.vfs.directory_exists(&directory) {
@@ -356,7 +361,8 @@ impl Replicas {
     /// Stops a replica permanently and keeps its files. Only for replicas with a committed tombstone.
     pub(crate) async fn set_aside(&self, record: &ReplicaRecord) -> Result<(), String> {
         self.stop(record.replica).await?;
-        let (records, directory) = (self.records.clone(), self.environment.replica_directory(record.log));
+        let records = self.records.clone();
+        let directory = self.environment.replica_directory(record.log);
         let aside = ReplicaRecord { phase: ReplicaPhase::SetAside, ..record.clone() };
         tokio::task::spawn_blocking(move || records.put(&aside))
             .await
@@ -369,7 +375,8 @@ impl Replicas {
     /// Gives a replica a new id, makes it the only voter of its partition, and starts it.
     pub(crate) async fn recover_alone(&self, known: &ReplicaRecord, new: (ReplicaId, NodeId)) -> Result<(), String> {
         self.stop(known.replica).await?;
-        let (environment, known) = (self.environment.clone(), known.clone());
+        let environment = self.environment.clone();
+        let known = known.clone();
         let renamed = tokio::task::spawn_blocking(move || go_on_alone(&environment, &known, new))
             .await
             .map_err(|error| error.to_string())?

@@ -8,7 +8,8 @@ use super::{Replicas, Slot};
 impl Replicas {
     /// Saves the creation record of a replica, and leaves its start to [`end_restore`](Self::end_restore).
     pub(crate) async fn begin_restore(&self, record: &ReplicaRecord, partition: PartitionId) -> bool {
-        let (records, saved) = (self.records.clone(), record.clone());
+        let records = self.records.clone();
+        let saved = record.clone();
         if !matches!(tokio::task::spawn_blocking(move || records.put(&saved)).await, Ok(Ok(()))) {
             return false;
         }

@@ -85,7 +85,8 @@ impl Replicas {
     }
 
     fn settle(&self, replica: &PartitionReplica) {
-        let (id, high_watermark) = (replica.raft().id(), replica.high_watermark());
+        let id = replica.raft().id();
+        let high_watermark = replica.high_watermark();
         let mut settled = self.ticks().settled.lock();
         let before = settled.get(&id).copied().unwrap_or_default();
         let now = [high_watermark, before[0]];

@@ -90,7 +90,9 @@ impl Membership {
 
 /// Keeps the file in sync with the metadata.
 pub(crate) async fn keep_membership(member: Arc<Member>, data_dir: Arc<PinnedDirectory>) {
-    let (mut saved, mut applied, mut keys) = (None, member.metadata.applied_end(), member.keyring().changes());
+    let mut saved = None;
+    let mut applied = member.metadata.applied_end();
+    let mut keys = member.keyring().changes();
     let Identity { cluster, node, .. } = member.identity;
     loop {
         let state = member.metadata.state();
@@ -129,10 +131,16 @@ mod tests {
     #[test]
     fn a_corrupt_file_is_ignored_and_a_newer_one_is_an_error() {
         let directory = tempfile::tempdir().unwrap();
-        let (path, load) = (directory.path().join(FILE), || Membership::load(directory.path()));
-        let (others, peers) = Default::default();
-        let saved =
-            Membership { cluster: ClusterId(7), node: NodeId(3), others, peers, store_id: None, step: Step::Asking(9) };
+        let path = directory.path().join(FILE);
+        let load = || Membership::load(directory.path());
+        let saved = Membership {
+            cluster: ClusterId(7),
+            node: NodeId(3),
+            others: Default::default(),
+            peers: Default::default(),
+            store_id: None,
+            step: Step::Asking(9),
+        };
         saved.save(directory.path()).unwrap();
         assert_eq!(load().unwrap(), Some(saved));
         let mut bytes = fs::read(&path).unwrap();

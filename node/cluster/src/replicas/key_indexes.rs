@@ -77,9 +77,11 @@ pub(crate) async fn keep_key_indexes(member: Arc<Member>) {
 }
 
 async fn index_records(member: &Arc<Member>, failures: &Failures) {
-    let (mut before, mut next_sweep) = (BTreeSet::new(), Instant::now());
+    let mut before = BTreeSet::new();
+    let mut next_sweep = Instant::now();
     loop {
-        let (indexed, next_check) = (find_indexed(member), Instant::now() + CHECK_INTERVAL);
+        let indexed = find_indexed(member);
+        let next_check = Instant::now() + CHECK_INTERVAL;
         let now: BTreeSet<ReplicaId> = indexed.iter().map(|indexed| indexed.replica.raft().id()).collect();
         if member.replicas.all_started() && (!before.is_subset(&now) || Instant::now() >= next_sweep) {
             sweep(member).await;
@@ -155,7 +157,8 @@ async fn index_until(
 async fn index_archived(member: &Member, failures: &Failures) {
     loop {
         let mut failed = BTreeMap::new();
-        let (wanted, mut is_behind) = (BTreeSet::from_iter(member.indexing.lock().clone()), false);
+        let wanted = BTreeSet::from_iter(member.indexing.lock().clone());
+        let mut is_behind = false;
         for Indexed { replica, partition, partitions } in
             if wanted.is_empty() { Vec::new() } else { find_indexed(member) }
         {

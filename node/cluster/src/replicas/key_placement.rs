@@ -47,7 +47,8 @@ impl Member {
         &self,
         topics: &BTreeSet<TopicId>,
     ) -> Vec<(PartitionId, KeyPlacement, bool)> {
-        let (mut found, deadline) = (Vec::new(), Instant::now() + INDEX_TIMEOUT);
+        let mut found = Vec::new();
+        let deadline = Instant::now() + INDEX_TIMEOUT;
         for replica in self.replicas.all_running().iter() {
             let GroupId::Partition(id) = replica.raft().group_id() else { continue };
             let leads = || replica.check_leader().is_ok();

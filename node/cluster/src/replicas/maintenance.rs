@@ -27,7 +27,8 @@ const RETAINED_AT_ONCE: usize = 16;
 /// replicas, including followers, seal their segments in time for that, because only whole segments are deleted.
 pub(crate) async fn delete_old_records(member: Arc<Member>) {
     // One pass seals a segment and the next finds it expired: both fit into one check interval.
-    let (mut ticks, mut misses) = (every(member.config.retention.check_interval / 2), 0_u64);
+    let mut ticks = every(member.config.retention.check_interval / 2);
+    let mut misses = 0_u64;
     loop {
         for expires in [true, false] {
             ticks.tick().await;
@@ -128,7 +129,8 @@ pub(crate) async fn repair_damage(member: Arc<Member>) {
         for replica in damaged {
             let runtime = Handle::current();
             let repair = move || {
-                let (started, mut fetched) = (Instant::now(), 0);
+                let started = Instant::now();
+                let mut fetched = 0;
                 replica.raft().repair_damage(&runtime, &mut |bytes| {
                     fetched += bytes;
                     let due = Duration::from_secs_f64(fetched as f64 / REPAIR_BYTES_PER_SECOND as f64);

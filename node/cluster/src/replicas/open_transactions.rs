@@ -28,7 +28,8 @@ impl Member {
             let open = replica.open_transactions();
             let oldest_started_at_ms = open.iter().map(|transaction| transaction.started_at_ms).min()?;
             replica.check_leader().ok()?;
-            let (stable_end, high_watermark) = (replica.stable_end(), replica.high_watermark());
+            let stable_end = replica.stable_end();
+            let high_watermark = replica.high_watermark();
             Some(HeldPartition { partition, open_count: open.len(), oldest_started_at_ms, stable_end, high_watermark })
         });
         held.collect()

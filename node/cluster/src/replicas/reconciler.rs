@@ -197,7 +197,8 @@ fn placed_here(member: &Member, state: &MetadataState, partition: PartitionId) -
 /// Recovers a partition from its surviving replica on this node, and returns true when done. If the survivor is
 /// missing, it is not replaced by an empty replica.
 async fn recover(member: &Arc<Member>, records: &[ReplicaRecord], row: &RecoveryRow) -> bool {
-    let (partition, survivor) = (row.decided.partition, row.decided.survivor);
+    let partition = row.decided.partition;
+    let survivor = row.decided.survivor;
     let Some(record) = records.iter().find(|record| record.replica == survivor) else {
         let reason =
             format!("replica {survivor}, from which the partition is to be recovered, is no longer on this node");

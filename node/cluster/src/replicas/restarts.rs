@@ -41,8 +41,10 @@ impl Attempts {
 
 /// Reopens replicas until the node stops.
 pub(crate) async fn restart_replicas(cluster: Arc<Cluster>, member: Arc<Member>) {
-    let (mut warned, mut attempts) = (false, Attempts::default());
-    let (mut ticks, mut shortage_ticks) = (every(INTERVAL), every(SHORTAGE_INTERVAL));
+    let mut warned = false;
+    let mut attempts = Attempts::default();
+    let mut ticks = every(INTERVAL);
+    let mut shortage_ticks = every(SHORTAGE_INTERVAL);
     loop {
         tokio::select! {
             _ = ticks.tick() => restart_failed(&cluster, &member, &mut attempts).await,
@@ -59,7 +61,8 @@ pub(crate) async fn restart_replicas(cluster: Arc<Cluster>, member: Arc<Member>)
 }
 
 async fn restart_failed(cluster: &Cluster, member: &Arc<Member>, attempts: &mut Attempts) {
-    let (metadata, is_low) = (member.metadata.raft().status(), member.space.is_low());
+    let metadata = member.metadata.raft().status();
+    let is_low = member.space.is_low();
     member.space.saw_stopped(member.replicas.out_of_space().len() as u64 + u64::from(metadata.storage_full));
     if !member.space.has_some()
         || member.healing.probe_error.lock().as_ref().is_some_and(|error| error.kind.shortage().is_none())
@@ -77,7 +80,8 @@ async fn restart_failed(cluster: &Cluster, member: &Arc<Member>, attempts: &mut 
     for status in
         member.replicas.statuses().failed().filter(|status| status.role == ReplicaRole::Failed && !status.in_doubt)
     {
-        let (replica, slot) = (status.replica, member.replicas.slot(status.replica));
+        let replica = status.replica;
+        let slot = member.replicas.slot(status.replica);
         let must_wait = match &slot {
             Some(Slot::Running(stopped)) => {
                 let status = stopped.raft().status();
@@ -133,7 +137,8 @@ async fn restart_metadata(cluster: &Cluster, member: &Member) -> bool {
 }
 
 async fn start_postponed(member: &Arc<Member>) {
-    let (has_some, is_low) = (member.space.has_some(), member.space.is_low());
+    let has_some = member.space.has_some();
+    let is_low = member.space.is_low();
     let postponed = member.space.postponed().into_iter();
     for (replica, _) in postponed.filter(|(_, shortage)| has_some && (!is_low || *shortage == Shortage::Files)) {
         if !start(member, replica).await {

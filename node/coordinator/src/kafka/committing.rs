@@ -140,7 +140,8 @@ impl CoordinatorState {
         partitions: &[PartitionId],
         topics: &impl Topics,
     ) -> Result<Vec<bool>, KafkaRefusal> {
-        let (read, pending) = (self.topics_read(name)?, self.pending.partitions(name));
+        let read = self.topics_read(name)?;
+        let pending = self.pending.partitions(name);
         let read: BTreeSet<_> = read.iter().filter_map(|name| topics.find(name)).map(|(id, _)| id).collect();
         Ok(partitions
             .iter()

@@ -103,11 +103,13 @@ impl CoordinatorState {
     /// Adds the Kafka members to the description of a group.
     pub(crate) fn describe_kafka_members(&self, info: &mut GroupInfo, topics: &impl Topics) {
         if let Some(group) = self.modern.get(&info.name).filter(|group| !group.members.is_empty()) {
-            (info.state, info.epoch) = (group.state(), group.epoch.unsigned_abs().into());
+            info.state = group.state();
+            info.epoch = group.epoch.unsigned_abs().into();
             info.members = group.member_infos();
         }
         if let Some(group) = self.kafka.get(&info.name).filter(|group| !group.members.is_empty()) {
-            (info.state, info.epoch) = (group.state(), group.generation.unsigned_abs().into());
+            info.state = group.state();
+            info.epoch = group.generation.unsigned_abs().into();
             info.members = group.member_infos(topics);
         }
     }
@@ -167,7 +169,8 @@ impl CoordinatorState {
             let kafka = self.kafka.get(name).filter(|group| !group.members.is_empty());
             let is_modern = kafka.is_none() && entry.group.members.is_empty();
             if let Some(group) = self.modern.get(name).filter(|_| is_modern) {
-                let (state, kind) = (group.state_name(), consumers::KIND.to_owned());
+                let state = group.state_name();
+                let kind = consumers::KIND.to_owned();
                 return KafkaGroupSummary { name: name.clone(), state, kind, is_modern };
             }
             KafkaGroupSummary {

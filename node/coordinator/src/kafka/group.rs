@@ -142,7 +142,8 @@ impl KafkaGroup {
         if self.phase == Phase::Joining {
             return;
         }
-        (self.phase, self.course.since) = (Phase::Joining, now);
+        self.phase = Phase::Joining;
+        self.course.since = now;
         for member in self.members.values_mut() {
             member.live.is_ready = false;
             if let Some(ticket) = member.live.waiting.take() {
@@ -233,23 +234,30 @@ impl KafkaGroup {
         self.members.retain(|_, member| member.live.is_ready || member.instance.is_some());
         if !self.members.is_empty() {
             let Some(leader) = self.choose_leader() else {
-                (self.course.is_changed, self.course.since) = (true, now);
+                self.course.is_changed = true;
+                self.course.since = now;
                 return;
             };
             self.leader = leader;
         }
         self.generation = self.generation.checked_add(1).unwrap_or(1);
-        (self.course.is_changed, self.course.newest, self.course.since) = (true, None, now);
+        self.course.is_changed = true;
+        self.course.newest = None;
+        self.course.since = now;
         if self.members.is_empty() {
-            (self.phase, self.leader, self.protocol) = (Phase::Stable, String::new(), String::new());
+            self.phase = Phase::Stable;
+            self.leader = String::new();
+            self.protocol = String::new();
             return;
         }
-        (self.phase, self.protocol) = (Phase::Syncing, self.choose_protocol());
+        self.protocol = self.choose_protocol();
+        self.phase = Phase::Syncing;
         let ids: Vec<String> = self.members.keys().cloned().collect();
         for id in ids {
             let joined = self.joined(&id, false);
             let Some(member) = self.members.get_mut(&id) else { continue };
-            (member.live.is_ready, member.assignment) = (false, Bytes::new());
+            member.live.is_ready = false;
+            member.assignment = Bytes::new();
             if let Some(ticket) = member.live.waiting.take() {
                 member.live.heard = now;
                 self.answer(ticket, Ok(joined));

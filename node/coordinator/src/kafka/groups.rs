@@ -195,7 +195,8 @@ impl CoordinatorState {
         group.advance(now);
         self.answers.append(&mut group.course.answers);
         let is_changed = std::mem::take(&mut group.course.is_changed);
-        let (is_vacant, is_empty) = (group.is_vacant(), group.members.is_empty());
+        let is_vacant = group.is_vacant();
+        let is_empty = group.members.is_empty();
         if is_vacant {
             self.kafka.remove(name);
         }

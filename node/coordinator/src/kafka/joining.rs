@@ -115,7 +115,8 @@ impl KafkaGroup {
         let Some(member) = self.members.get_mut(&join.member) else { return Err(KafkaRefusal::UnknownMember) };
         let is_known = member.protocols == join.protocols;
         let KafkaJoin { session_timeout, rebalance_timeout, protocols, .. } = join;
-        (member.session_timeout, member.rebalance_timeout) = (*session_timeout, *rebalance_timeout);
+        member.session_timeout = *session_timeout;
+        member.rebalance_timeout = *rebalance_timeout;
         member.protocols.clone_from(protocols);
         member.live.heard = now;
         // The leader joins again when it sees that topics have changed.

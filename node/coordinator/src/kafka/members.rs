@@ -65,7 +65,8 @@ impl KafkaGroup {
         for (id, member) in &mut self.members {
             member.assignment = by_member.remove(id).cloned().unwrap_or_default();
         }
-        (self.phase, self.course.is_changed) = (Phase::Stable, true);
+        self.phase = Phase::Stable;
+        self.course.is_changed = true;
         Ok(())
     }
 
@@ -100,7 +101,8 @@ impl KafkaGroup {
         let Some(member) = self.members.values_mut().find(|member| member.live.waiting == Some(ticket)) else {
             return false;
         };
-        (member.live.waiting, member.live.heard) = (None, now);
+        member.live.waiting = None;
+        member.live.heard = now;
         true
     }
 }

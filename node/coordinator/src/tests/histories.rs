@@ -115,7 +115,8 @@ impl World {
             assert_eq!(*to, id, "{partition} was given to two members at epoch {}", assignment.epoch);
         }
         reader.owned.extend(&told);
-        (reader.told, reader.epoch) = (told, assignment.epoch);
+        reader.told = told;
+        reader.epoch = assignment.epoch;
         // Members never share a partition. Removed members may still believe that they have one.
         let is_member = |id: &u128| self.state.assignment(&group(), MemberId(*id)).is_some();
         let mut seen = BTreeSet::new();

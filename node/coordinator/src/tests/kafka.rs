@@ -85,7 +85,8 @@ impl Coordinator {
         for row in &self.written {
             state.load(quorate_protocol::decode::<Row>(row).unwrap());
         }
-        (self.state, self.now) = (state, Duration::ZERO);
+        self.state = state;
+        self.now = Duration::ZERO;
     }
 
     fn take(&mut self, ticket: Ticket) -> Option<Answer> {
@@ -175,7 +176,8 @@ fn joining(name: &str, member: &str) -> KafkaJoin {
 fn sync(told: &Told, assigns: bool) -> KafkaRequest {
     let own = |id: &String| (id.clone(), Bytes::copy_from_slice(id.as_bytes()));
     let assignments = if assigns { told.members.iter().map(own).collect() } else { Vec::new() };
-    let (kind, protocol) = (Some("consumer".to_owned()), Some(told.protocol.clone()));
+    let kind = Some("consumer".to_owned());
+    let protocol = Some(told.protocol.clone());
     KafkaRequest::Sync(KafkaSync { group: group(), caller: told.caller(), kind, protocol, assignments })
 }
 

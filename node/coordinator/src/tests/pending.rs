@@ -38,7 +38,8 @@ fn loaded(rows: &[Row]) -> CoordinatorState {
 
 #[test]
 fn pending_offsets_make_readers_wait_and_apply_with_the_commit_marker() {
-    let (mut state, topics) = (CoordinatorState::default(), Known::with(1, &[("orders", 1, 1)]));
+    let mut state = CoordinatorState::default();
+    let topics = Known::with(1, &[("orders", 1, 1)]);
     state.commit_in_transaction(pending(no_member(), 1, 10), 0, Duration::ZERO).unwrap();
     let mut rows = state.take_changes();
     let read = GroupRequest::Committed { group: group(), partitions: Some(vec![FIRST]) };
@@ -70,7 +71,8 @@ fn pending_offsets_make_readers_wait_and_apply_with_the_commit_marker() {
 
 #[test]
 fn only_the_owner_of_a_partition_adds_its_offset_and_a_later_plain_commit_wins() {
-    let (mut state, topics) = (CoordinatorState::default(), Known::with(1, &[("orders", 1, 1)]));
+    let mut state = CoordinatorState::default();
+    let topics = Known::with(1, &[("orders", 1, 1)]);
     let epoch = join_as(&mut state, 1, settings(&["orders"]), &topics).epoch;
     let later = join_as(&mut state, 2, settings(&["orders"]), &topics).epoch;
     let of_other =
@@ -90,7 +92,8 @@ fn offsets_that_miss_their_aborted_transaction_do_not_join_the_next_one() {
     let mut state = CoordinatorState::default();
     state.mark((1, PRODUCER), false, 0, 5);
     let mut commit = |opened| {
-        let (enlistment, arrival) = (Enlistment { number: 2, is_ordered: true }, Arrival { opened, arrived: 7 });
+        let enlistment = Enlistment { number: 2, is_ordered: true };
+        let arrival = Arrival { opened, arrived: 7 };
         state.commit_in_transaction(
             PendingCommit { enlistment, arrival, ..pending(no_member(), 2, 10) },
             0,

@@ -67,7 +67,8 @@ proptest! {
         prop_assert!(sizes.iter().max().unwrap() - sizes.iter().min().unwrap() <= 1);
         // Members that stay keep as much as the even share lets them.
         let total: usize = topics.values().map(|count| *count as usize).sum();
-        let (share, more) = (total / after.len(), total % after.len());
+        let share = total / after.len();
+        let more = total % after.len();
         let had = |id: &MemberId| first.get(id).map_or(0, BTreeSet::len);
         let above = after.keys().filter(|id| had(id) > share).count();
         let most: usize = after.keys().map(|id| had(id).min(share)).sum::<usize>() + above.min(more);

@@ -6,7 +6,8 @@ use super::*;
 
 #[test]
 fn a_full_coordinator_deletes_only_empty_groups_of_deleted_topics() {
-    let (mut state, topics) = (CoordinatorState::default(), Known::with(1, &[("orders", 1, 1)]));
+    let mut state = CoordinatorState::default();
+    let topics = Known::with(1, &[("orders", 1, 1)]);
     let commit = |state: &mut CoordinatorState, name: &str, topic| {
         let offsets = [(PartitionId { topic: TopicId(topic), index: 0 }, Some(7))];
         state.commit(&Name::parse(name).unwrap(), Committer::Outside, &offsets, 0).is_ok()

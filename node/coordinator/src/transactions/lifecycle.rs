@@ -73,9 +73,12 @@ impl TransactionCoordinator {
     pub(super) fn save_outcome(&mut self, id: &TransactionalId, outcome: Outcome, now_ms: i64) {
         let Some(entry) = self.ids.get_mut(id) else { return };
         if let Some(next) = outcome.next.filter(|next| *next != outcome.by) {
-            (entry.producer, entry.former, entry.adds_explicitly) = (next, Some(outcome.by), false);
+            entry.producer = next;
+            entry.former = Some(outcome.by);
+            entry.adds_explicitly = false;
         }
-        (entry.last, entry.used_at_ms) = (Some(outcome), now_ms);
+        entry.last = Some(outcome);
+        entry.used_at_ms = now_ms;
         self.changed.insert(id.clone());
     }
 
@@ -94,7 +97,8 @@ impl TransactionCoordinator {
 
     /// Aborts the open transactions that have timed out or may have lost records. Returns their ids.
     pub fn abort_overdue(&mut self, topics: &impl Topics) -> Vec<TransactionalId> {
-        let (now_ms, mut overdue) = (topics.now_ms(), Vec::new());
+        let now_ms = topics.now_ms();
+        let mut overdue = Vec::new();
         for (id, _) in self.unfinished.values() {
             let Some(Entry { timeout, unfinished: Some(open), .. }) = self.ids.get_mut(id) else { continue };
             // The clock of an earlier coordinator may have been ahead.
@@ -147,7 +151,9 @@ impl TransactionCoordinator {
         for id in self.ids.keys().cloned().collect::<Vec<_>>() {
             self.decide(&id, false, None, topics.now_ms());
             if let Some(entry) = self.ids.get_mut(&id) {
-                (entry.producer.epoch, entry.former, entry.last) = (i16::MAX, None, None);
+                entry.producer.epoch = i16::MAX;
+                entry.former = None;
+                entry.last = None;
             }
             self.changed.insert(id);
         }

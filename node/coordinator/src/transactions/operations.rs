@@ -105,7 +105,8 @@ impl TransactionCoordinator {
         current: Option<ProducerEpoch>,
         at: &Circumstances<'_, impl Topics>,
     ) -> Decision {
-        let (known, now_ms) = (self.ids.get(id), at.topics.now_ms());
+        let known = self.ids.get(id);
+        let now_ms = at.topics.now_ms();
         if let Some((known, current)) = known.zip(current).filter(|(known, current)| known.producer != *current) {
             if known.former != Some(current) {
                 return Err(TransactionRefusal::Fenced);
@@ -200,7 +201,8 @@ impl TransactionCoordinator {
             self.abort(id, now_ms);
         }
         let entry = self.ids.get(id).ok_or(TransactionRefusal::UnknownProducer)?;
-        let (is_current, is_open) = (entry.producer == producer, entry.open().is_some());
+        let is_current = entry.producer == producer;
+        let is_open = entry.open().is_some();
         if let Some(last) = entry.last.filter(|last| last.by == producer && !(is_current && is_open)) {
             return self.end_again(id, last, (commit, raises_epoch), at);
         }

@@ -236,7 +236,8 @@ fn recoveries_abort_transactions_and_no_number_is_used_twice() {
     assert_eq!(node.pass(Duration::ZERO), 0, "one recovery is older, and the other of another partition");
     node.world.recovered.push(partition(0));
     assert_eq!(node.end(producer, true, true), Err(Aborted));
-    let (producer, saved) = (node.end(producer, false, true).unwrap(), node.rows.len());
+    let producer = node.end(producer, false, true).unwrap();
+    let saved = node.rows.len();
     node.deliver();
     let lost = node.enlist(producer, 0, true).unwrap();
 
@@ -277,7 +278,8 @@ proptest! {
     fn outcomes_never_change(steps in prop::collection::vec((0..9u8, 0..3usize, 0..3u32), 1..120)) {
         let mut node = Node::default();
         let mut producers = vec![node.init(None).unwrap()];
-        let (mut enlisted, mut outcomes) = (Vec::<(ProducerEpoch, u64, PartitionId)>::new(), BTreeMap::new());
+        let mut enlisted = Vec::<(ProducerEpoch, u64, PartitionId)>::new();
+        let mut outcomes = BTreeMap::new();
         let mut note = |number: u64, commit: bool| assert_eq!(*outcomes.entry(number).or_insert(commit), commit);
         let mut marked = Vec::new();
         for (step, age, index) in steps.into_iter().chain([(7, 0, 0), (8, 0, 0), (6, 0, 0)]) {

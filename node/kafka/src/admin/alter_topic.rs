@@ -22,7 +22,8 @@ pub(super) async fn alter(
     validate_only: bool,
     deadline: Instant,
 ) -> Result<(), KafkaError> {
-    let (id, name) = (topic.id, topic.name.clone());
+    let id = topic.id;
+    let name = topic.name.clone();
     let TopicAlteration { partitions, replication_factor, retention_time, retention_bytes } = alteration;
     let topic = AlterTopicRequest { id, name, partitions, replication_factor, retention_time, retention_bytes };
     let request = WithOptions { topic, options };

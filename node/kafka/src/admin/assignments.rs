@@ -39,7 +39,8 @@ pub(super) async fn check(
         !brokers.is_empty() && state.allows_pins().is_err_and(|not_yet| not_yet.older.is_empty())
     })
     .await;
-    let (state, mut targets) = (member.metadata.state(), Targets::new());
+    let state = member.metadata.state();
+    let mut targets = Targets::new();
     for (index, brokers) in (first..).zip(brokers) {
         state.allows_pins().map_err(invalid)?;
         targets.insert(index, Some(nodes(&state, brokers)?));

@@ -42,7 +42,8 @@ pub(crate) async fn describe(session: &Session, member: &Member, frame: Frame) -
 }
 
 fn described(member: &Member, names: &Names, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
-    let (synonyms, documentation) = (request.include_synonyms, request.include_documentation);
+    let synonyms = request.include_synonyms;
+    let documentation = request.include_documentation;
     let results = request.resources.into_iter().map(|resource| {
         let described = match resource.resource_type {
             TOPIC => topic_configs::describe(member, names, &resource.resource_name, synonyms, documentation),

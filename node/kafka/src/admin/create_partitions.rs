@@ -50,7 +50,8 @@ async fn create(
 ) -> Result<(), KafkaError> {
     let state = member.metadata.state();
     let topic = names.find(&state, &requested.name, 0, ApiKey::CreatePartitions)?;
-    let (now, wanted) = (topic.config.partitions, u32::try_from(requested.count).unwrap_or(0));
+    let now = topic.config.partitions;
+    let wanted = u32::try_from(requested.count).unwrap_or(0);
     if wanted <= now {
         let message = format!(
             "the partition count can only be increased: the topic has {now}, and {} were requested",

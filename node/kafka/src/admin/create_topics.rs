@@ -80,7 +80,8 @@ async fn create(
     admin::wait_for_options(member, &changes).await;
     let factor = u32::try_from(topic.replication_factor).unwrap_or(TopicConfig::default().replication_factor);
     admin::wait_for_placement(member, factor).await;
-    let (targets, state) = (targets(member, topic).await, member.metadata.state());
+    let targets = targets(member, topic).await;
+    let state = member.metadata.state();
     let checked = targets.and_then(|targets| {
         let mut config = config(topic, state.staying())?;
         let command = state.topic_creation(name.clone(), config.clone(), &changes, member.responsive_nodes());
@@ -147,8 +148,8 @@ fn config(topic: &CreateTopicsRequestTopic, nodes: usize) -> Result<TopicConfig,
         ..topic_configs::defaults()
     };
     if let Some(first) = topic.assignments.first() {
-        (config.partitions, config.replication_factor) =
-            (topic.assignments.len() as u32, first.broker_ids.len() as u32);
+        config.partitions = topic.assignments.len() as u32;
+        config.replication_factor = first.broker_ids.len() as u32;
     }
     // -1 selects the default, which nodes report as num.partitions. Other negative numbers are invalid, like 0.
     if topic.num_partitions != -1 {

@@ -78,7 +78,8 @@ async fn describe(
     };
     let nodes = progress.members.iter().filter(|member| member.is_voter).filter_map(|member| {
         let address = &state.node(member.node)?.place.peer_address;
-        let (name, host) = (PEER_LISTENER.to_owned(), address.host().to_owned());
+        let name = PEER_LISTENER.to_owned();
+        let host = address.host().to_owned();
         let listeners = vec![DescribeQuorumResponseListener { name, host, port: address.port() }];
         Some(DescribeQuorumResponseNode { node_id: broker(member.node)?, listeners })
     });

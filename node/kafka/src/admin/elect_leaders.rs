@@ -28,7 +28,8 @@ const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
 
 pub(crate) async fn handle(member: &Arc<Member>, names: &Names, request: ElectLeadersRequest) -> ElectLeadersResponse {
-    let (state, deadline) = (member.metadata.state(), deadline(request.timeout_ms));
+    let state = member.metadata.state();
+    let deadline = deadline(request.timeout_ms);
     let allowed = match request.election_type {
         PREFERRED | UNCLEAN => names.check_cluster(&state, ApiKey::ElectLeaders).map_err(|error| error.code),
         _ => Err(ErrorCode::INVALID_REQUEST),

@@ -86,9 +86,12 @@ pub(crate) async fn alter(
     names: &Names,
     request: AlterReplicaLogDirsRequest,
 ) -> AlterReplicaLogDirsResponse {
-    let (state, api, us) = (member.metadata.state(), ApiKey::AlterReplicaLogDirs, member.identity.node);
+    let state = member.metadata.state();
+    let api = ApiKey::AlterReplicaLogDirs;
+    let us = member.identity.node;
     let allowed = names.check_cluster(&state, api).map_err(|error| error.code);
-    let (own, mut results) = (directory(member), Vec::new());
+    let own = directory(member);
+    let mut results = Vec::new();
     for destination in request.dirs {
         let exists = if destination.path == own { Ok(()) } else { Err(ErrorCode::LOG_DIR_NOT_FOUND) };
         for topic in destination.topics {

@@ -129,7 +129,8 @@ async fn handle(
 
 /// Names this node as the leader of the partitions for which the client is stuck here: see `session/misdirected.rs`.
 fn release_stuck(session: &Session, own: NodeId, topics: &mut [TopicInfo]) {
-    let (mut misdirected, now) = (session.misdirected.lock(), Instant::now());
+    let mut misdirected = session.misdirected.lock();
+    let now = Instant::now();
     for topic in topics {
         for partition in &mut topic.partitions {
             let id = PartitionId { topic: topic.id, index: partition.index };

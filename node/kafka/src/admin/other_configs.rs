@@ -57,7 +57,8 @@ pub(super) fn describe(
     check_access(&state, names, (resource_type, name), ApiKey::DescribeConfigs)?;
     let from = |source: i8, settings: Vec<Setting>| {
         settings.into_iter().map(move |(name, config_type, value)| {
-            let (name, value) = (name.to_owned(), Some(value));
+            let name = name.to_owned();
+            let value = Some(value);
             let synonym = DescribeConfigsResponseSynonym { name: name.clone(), value: value.clone(), source };
             DescribeConfigsResponseConfig {
                 name,
@@ -130,7 +131,8 @@ fn check_access(
 
 /// Returns the broker configurations that depend on the node or its cluster.
 fn of_node(member: &Member, state: &MetadataState) -> Vec<Setting> {
-    let (config, id) = (&member.config, member.identity.node.to_string());
+    let config = &member.config;
+    let id = member.identity.node.to_string();
     let listeners = |first: &Address, is_advertised: bool| {
         let further = config.listeners.iter().map(|listener| {
             format!("{}://{}", listener.name, if is_advertised { listener.advertised() } else { &listener.listen })
@@ -196,7 +198,8 @@ pub(crate) async fn list(
     version: i16,
     request: ListConfigResourcesRequest,
 ) -> ListConfigResourcesResponse {
-    let (state, types) = (member.metadata.state(), request.resource_types);
+    let state = member.metadata.state();
+    let types = request.resource_types;
     let failed = |error_code| ListConfigResourcesResponse { error_code, ..ListConfigResourcesResponse::default() };
     if let Err(error) = names.check_cluster(&state, ApiKey::ListConfigResources) {
         return failed(error.code);

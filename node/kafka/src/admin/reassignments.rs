@@ -31,8 +31,8 @@ pub(crate) async fn alter(
     names: &Names,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
-    let (deadline, allow_replication_factor_change) =
-        (deadline(request.timeout_ms), request.allow_replication_factor_change);
+    let deadline = deadline(request.timeout_ms);
+    let allow_replication_factor_change = request.allow_replication_factor_change;
     let mut response = AlterPartitionReassignmentsResponse { allow_replication_factor_change, ..Default::default() };
     let allowed = names.check_cluster(&member.metadata.state(), ApiKey::AlterPartitionReassignments);
     for topic in request.topics {
@@ -50,7 +50,8 @@ pub(crate) async fn alter(
         response.responses.push(AlterPartitionReassignmentsResponseTopic { name: topic.name, partitions });
     }
     if let Err(error) = allowed {
-        (response.error_code, response.error_message) = (error.code, error.message);
+        response.error_code = error.code;
+        response.error_message = error.message;
     }
     response
 }
@@ -104,7 +105,8 @@ fn nodes(
     may_change_factor: bool,
 ) -> Result<Vec<NodeId>, KafkaError> {
     let nodes = assignments::nodes(state, brokers)?;
-    let (now, wanted) = (topic.config.replication_factor, nodes.len());
+    let now = topic.config.replication_factor;
+    let wanted = nodes.len();
     if !may_change_factor && wanted != now as usize {
         let message =
             format!("this would change the replication factor from {now} to {wanted}, which the request forbids");

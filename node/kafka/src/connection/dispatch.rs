@@ -26,11 +26,14 @@ use crate::{
 };
 
 pub(super) async fn handle(session: Arc<Session>, frame: Frame) -> EncodedResponse {
-    let (api, version) = (frame.header.api, frame.header.version);
+    let api = frame.header.api;
+    let version = frame.header.version;
     if api == ApiKey::ApiVersions {
         return api_versions::handle(&session.client, frame);
     }
-    let (session, member, names) = (&*session, session.allowed()?, &session.names);
+    let session = &*session;
+    let member = session.allowed()?;
+    let names = &session.names;
     match api {
         ApiKey::Metadata => metadata::respond(session, member, frame).await,
         ApiKey::DescribeCluster => {

@@ -102,7 +102,8 @@ fn partitions(
     names: &Names,
     topics: Vec<ConsumerGroupHeartbeatTopic>,
 ) -> Result<Vec<PartitionId>, KafkaError> {
-    let (state, mut partitions) = (member.metadata.state(), Vec::new());
+    let state = member.metadata.state();
+    let mut partitions = Vec::new();
     for ConsumerGroupHeartbeatTopic { topic_id, partitions: numbers } in topics {
         // A client that has outlived another cluster still reports its topics. It must be told to rejoin.
         let Some(topic) = names.topic_id(&state, topic_id) else { continue };

@@ -88,7 +88,8 @@ fn size(info: &KafkaGroupInfo) -> usize {
 }
 
 fn described(names: &Names, info: KafkaGroupInfo) -> DescribeGroupsResponseGroup {
-    let (mut renaming, is_consumer) = (Renaming::for_member(names), info.kind == CONSUMER_PROTOCOL_TYPE);
+    let mut renaming = Renaming::for_member(names);
+    let is_consumer = info.kind == CONSUMER_PROTOCOL_TYPE;
     let member = |member: KafkaMemberInfo| DescribeGroupsResponseMember {
         member_id: member.id,
         group_instance_id: member.instance,

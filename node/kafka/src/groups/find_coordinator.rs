@@ -83,7 +83,8 @@ pub(crate) async fn handle(
 
 /// Returns the partition that coordinates a key.
 fn index(session: &Session, member: &Member, kind: i8, key: &str) -> Result<PartitionIndex, KafkaError> {
-    let (names, api) = (&session.names, ApiKey::FindCoordinator);
+    let names = &session.names;
+    let api = ApiKey::FindCoordinator;
     match kind {
         GROUP => Ok(coordinator_of(&groups::parse(member, names, api, key)?)),
         TRANSACTION => Ok(transaction_coordinator_of(&names.transactional_id(&member.metadata.state(), key, api)?)),

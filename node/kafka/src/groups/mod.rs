@@ -111,7 +111,8 @@ pub(super) async fn send_and_wait(
 
 /// Logs an error that clients cannot explain to their users, because most Kafka responses have no error message.
 fn log(group: &Name, error: &KafkaError) {
-    let (code, reason) = (error.code, error.message.as_deref().unwrap_or_default());
+    let code = error.code;
+    let reason = error.message.as_deref().unwrap_or_default();
     match code {
         ErrorCode::INCONSISTENT_GROUP_PROTOCOL
         | ErrorCode::GROUP_MAX_SIZE_REACHED

@@ -169,10 +169,11 @@ mod tests {
     #[test]
     fn groups_have_full_names_and_members_those_of_their_listener() {
         let shop = Names::of(Some(Name::parse("shop").unwrap()));
-        let (mut to, mut from) = (Renaming::for_group(&shop), Renaming::for_member(&shop));
+        let mut to = Renaming::for_group(&shop);
+        let mut from = Renaming::for_member(&shop);
         for version in 0..=3 {
-            let (short, full) =
-                (subscription(version, ["orders", "returns"]), subscription(version, ["shop/orders", "shop/returns"]));
+            let short = subscription(version, ["orders", "returns"]);
+            let full = subscription(version, ["shop/orders", "shop/returns"]);
             assert_eq!(to.subscription(short.clone()), full);
             assert_eq!(from.subscription(full), short);
         }

@@ -86,7 +86,8 @@ async fn delete(
     requested: &DeleteRecordsRequestPartition,
     deadline: Instant,
 ) -> Result<u64, KafkaError> {
-    let (topic, partition) = (topic?, names::partition(requested.partition_index)?);
+    let topic = topic?;
+    let partition = names::partition(requested.partition_index)?;
     let before = match requested.offset {
         HIGH_WATERMARK => {
             let last = OffsetsRequest { topic, partition, query: OffsetQuery::Last };

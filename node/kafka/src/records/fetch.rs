@@ -82,7 +82,8 @@ pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Fram
     let gaps = if may_deliver_markers(header.version, &request) { Gaps::FilledBehind } else { Gaps::Filled };
     let max_bytes = session.client.account.fetch_bytes_max(usize::try_from(request.max_bytes).unwrap_or(0));
     request.max_bytes = i32::try_from(max_bytes).unwrap_or(i32::MAX);
-    let (current, budget) = (session.fetch_session.lock().take(), session.client.fetch_session_budget());
+    let current = session.fetch_session.lock().take();
+    let budget = session.client.fetch_session_budget();
     let mut response = match FetchSession::expand(current, &mut request, header.version, &budget) {
         Ok(mut fetch_session) => {
             let mut response = handle(session, member, request, gaps).await;
@@ -122,7 +123,8 @@ fn add_leader_hints(session: &Session, version: i16, response: &mut FetchRespons
         let partitions = topic.partitions.iter_mut();
         let codes = [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::FENCED_LEADER_EPOCH];
         for partition in partitions.filter(|partition| codes.contains(&partition.error_code)) {
-            let (index, current_leader) = (partition.partition_index, &mut partition.current_leader);
+            let index = partition.partition_index;
+            let current_leader = &mut partition.current_leader;
             misdirected.push(MisdirectedPartition {
                 topic: &topic.topic,
                 topic_id: topic.topic_id,
@@ -137,12 +139,15 @@ fn add_leader_hints(session: &Session, version: i16, response: &mut FetchRespons
 
 /// Returns the response once `min_bytes` are available or `max_wait_ms` has elapsed.
 async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest, gaps: Gaps) -> FetchResponse {
-    let (budget, names, turn) = (&session.client.fetch_budget(), &session.names, session.next_fetch());
+    let budget = &session.client.fetch_budget();
+    let names = &session.names;
+    let turn = session.next_fetch();
     let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let until = Instant::now() + max_wait.min(limits::FETCH_WAIT_MAX);
     let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).clamp(1, limits::FETCH_BYTES_MAX);
     let bytes_min = usize::try_from(request.min_bytes).unwrap_or(0).min(bytes_max);
-    let (state, isolation) = (member.metadata.state(), super::isolation(request.isolation_level));
+    let state = member.metadata.state();
+    let isolation = super::isolation(request.isolation_level);
     let rack = Some(request.rack_id.as_str()).filter(|rack| !rack.is_empty());
     let rack = match [request.replica_id, request.replica_state.replica_id].contains(&DEBUGGING_REPLICA) {
         true => Some(RackView::of_this_node(member)),
@@ -150,8 +155,9 @@ async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest, 
             rack.and_then(|rack| RackView::new(member, rack, |node| session.client.listener.reaches(member, node)))
         }
     };
-    let (mut topics, mut fetches, mut seen) =
-        (Vec::with_capacity(request.topics.len()), Vec::new(), SeenPartitions::default());
+    let mut topics = Vec::with_capacity(request.topics.len());
+    let mut fetches = Vec::new();
+    let mut seen = SeenPartitions::default();
     for topic in request.topics {
         let found = names.find(&state, &topic.topic, topic.topic_id, ApiKey::Fetch).map(|topic| topic.id);
         for requested in &topic.partitions {
@@ -234,7 +240,8 @@ impl PartitionFetch {
         let id = topic.and_then(|topic| Ok(PartitionId { topic, index: names::partition(requested.partition)? }));
         let follower = rack.and_then(|rack| rack.local_follower(id.ok()?));
         let reader = || {
-            let (offset, id) = (offset?, id?);
+            let offset = offset?;
+            let id = id?;
             let Some(follower) = follower else {
                 return Ok(PartitionReader::open(member, id, offset, ServeFrom::Leader)?);
             };
@@ -389,7 +396,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_fetch_below_min_bytes_does_not_reread_on_every_commit() {
-        let (started, until) = (Instant::now(), Instant::now() + Duration::from_secs(10));
+        let started = Instant::now();
+        let until = Instant::now() + Duration::from_secs(10);
         let some = ReadTotals { bytes: 1, is_cut: false };
         for _ in 0..3 {
             wait(some, std::future::ready(()), until).await;

@@ -45,7 +45,8 @@ pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Fram
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<ListOffsetsRequest>()?;
     request_limits::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
-    let (isolation, deadline) = (super::isolation(request.isolation_level), default_deadline());
+    let isolation = super::isolation(request.isolation_level);
+    let deadline = default_deadline();
     let state = member.metadata.state();
     let mut seen = SeenPartitions::default();
     let topics = request.topics.into_iter().map(|topic| {

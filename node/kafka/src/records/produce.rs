@@ -106,8 +106,11 @@ pub(crate) async fn begin(
     frame: Frame,
 ) -> Result<impl Future<Output = EncodedResponse> + Send + use<>, CloseReason> {
     order.rejected.check_capacity()?;
-    let (member, session) = (session.allowed()?, session.clone());
-    let (header, size, is_oversized) = (frame.header.clone(), frame.size(), frame.is_oversized());
+    let member = session.allowed()?;
+    let session = session.clone();
+    let header = frame.header.clone();
+    let size = frame.size();
+    let is_oversized = frame.is_oversized();
     let (request, claim) = frame.decode::<ProduceRequest>()?;
     request_limits::check_count(request.topic_data.iter().map(|topic| topic.partition_data.len()))?;
     let is_early = |state: &MetadataState| state.kafka_batches().is_err_and(|not_yet| not_yet.older.is_empty());
@@ -128,7 +131,8 @@ pub(crate) async fn begin(
     let author = state.kafka_batches().map(Author::Kafka);
     // All clients retry after this code.
     let author = author.map_err(|error| KafkaError::new(ErrorCode::NOT_ENOUGH_REPLICAS, error.to_string()));
-    let (mut topics, mut seen) = (Vec::with_capacity(request.topic_data.len()), SeenPartitions::default());
+    let mut topics = Vec::with_capacity(request.topic_data.len());
+    let mut seen = SeenPartitions::default();
     for topic in request.topic_data {
         let found = session
             .names
@@ -148,7 +152,8 @@ pub(crate) async fn begin(
                 sequenced.and_then(|header| order.rejected.track(&topic.name, topic.topic_id, index, &header));
             let check = || {
                 let writer = writer.transpose()?;
-                let (topic, author) = (seen.add(*found.as_ref()?, index)?, *author.as_ref()?);
+                let topic = seen.add(*found.as_ref()?, index)?;
+                let author = *author.as_ref()?;
                 let partition = names::partition(index)?;
                 let append = Append { topic, partition, batch, expected_end_offset: None, timeout };
                 Ok::<_, KafkaError>(append::check(member, &session.client, append, author, writer, claimed.as_mut())?)
@@ -305,7 +310,8 @@ fn add_leader_hints(session: &Session, version: i16, response: &mut ProduceRespo
     for topic in &mut response.responses {
         let partitions = topic.partition_responses.iter_mut();
         for partition in partitions.filter(|partition| partition.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER) {
-            let (index, current_leader) = (partition.index, &mut partition.current_leader);
+            let index = partition.index;
+            let current_leader = &mut partition.current_leader;
             misdirected.push(MisdirectedPartition {
                 topic: &topic.name,
                 topic_id: topic.topic_id,

@@ -303,9 +303,11 @@ mod tests {
 
     #[test]
     fn only_the_oldest_batch_in_flight_is_out_of_order() {
-        let (rejected, gap) = (RejectedBatches::default(), ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+        let rejected = RejectedBatches::default();
+        let gap = ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER;
         let bound = |sequence| batch(&rejected, 0, sequence).bind(|| 1);
-        let (first, second) = (bound(5), bound(10));
+        let first = bound(5);
+        let second = bound(10);
         assert_eq!(first.for_client(gap.into()).code, gap);
         drop(first);
         assert_eq!(second.for_client(gap.into()).code, OVERLOADED);

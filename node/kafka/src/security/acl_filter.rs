@@ -123,7 +123,8 @@ mod tests {
     }
 
     fn name(filter: &mut DeleteAclsRequestFilter, pattern_type: i8, name: &str) {
-        (filter.resource_type_filter, filter.pattern_type_filter) = (TOPIC, pattern_type);
+        filter.resource_type_filter = TOPIC;
+        filter.pattern_type_filter = pattern_type;
         filter.resource_name_filter = Some(name.to_owned());
     }
 

@@ -48,7 +48,8 @@ pub(crate) async fn handle(
     for upsertion in request.upsertions {
         by_user.entry(upsertion.name.clone()).or_default().set.push(upsertion);
     }
-    let (deadline, mut results) = (default_deadline(), Vec::with_capacity(by_user.len()));
+    let deadline = default_deadline();
+    let mut results = Vec::with_capacity(by_user.len());
     for (user, change) in by_user {
         let altered = alter(session, member, &user, change, deadline).await;
         let (error_code, error_message) =
@@ -87,7 +88,8 @@ impl Change {
             let message = format!("the request contains the same mechanism twice for {user}");
             return Err(KafkaError::new(ErrorCode::DUPLICATE_RESOURCE, message));
         }
-        let (is_known, login) = (state.user(&name).is_some(), LoginName::of_password(name.clone()));
+        let is_known = state.user(&name).is_some();
+        let login = LoginName::of_password(name.clone());
         if self.set.is_empty() {
             return self.removal(state, login);
         }
@@ -174,7 +176,8 @@ mod tests {
 
     /// Returns a state in which the user anna has a password for these mechanisms.
     fn state(mechanisms: &[i8]) -> MetadataState {
-        let (mut state, name) = (MetadataState::default(), |text| Name::parse(text).unwrap());
+        let mut state = MetadataState::default();
+        let name = |text| Name::parse(text).unwrap();
         let credential = Credential {
             name: name("password"),
             verifiers: mechanisms.iter().map(|mechanism| verifier(&set(*mechanism, |_| {})).unwrap()).collect(),

@@ -41,7 +41,8 @@ pub(crate) async fn handle(session: &Session, member: &Arc<Member>, request: Cre
             });
         }
     }
-    let (deadline, mut errors) = (default_deadline(), BTreeMap::new());
+    let deadline = default_deadline();
+    let mut errors = BTreeMap::new();
     for (user, grants) in by_user {
         let is_known = user.as_str() == ANONYMOUS || member.metadata.state().user(user).is_some();
         let request = match is_known {

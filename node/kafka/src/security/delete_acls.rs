@@ -41,7 +41,8 @@ pub(crate) async fn handle(session: &Session, member: &Arc<Member>, request: Del
 
 /// Returns the ACLs that each filter matches. An ACL is assigned to the first filter that matches it.
 fn find(session: &Session, member: &Member, filters: &[DeleteAclsRequestFilter]) -> Result<Vec<Vec<Acl>>, KafkaError> {
-    let (state, names) = (member.metadata.state(), &session.names);
+    let state = member.metadata.state();
+    let names = &session.names;
     names.check_cluster(&state, ApiKey::DeleteAcls)?;
     if filters.len() > FILTERS_MAX {
         let message =
@@ -66,7 +67,8 @@ async fn revoke<'a>(
     for acl in acls {
         by_user.entry(acl.user.clone()).or_default().push(acl.grant.clone());
     }
-    let (deadline, mut errors) = (default_deadline(), BTreeMap::new());
+    let deadline = default_deadline();
+    let mut errors = BTreeMap::new();
     for (user, grants) in by_user {
         let request = SecurityRequest::Revoke { user: user.clone(), grants };
         if let Err(error) = security::handle(member, &session.client, request, deadline).await {

@@ -63,7 +63,8 @@ mod tests {
 
     #[test]
     fn only_a_client_that_ignores_the_same_leader_is_stuck() {
-        let (mut misdirected, start) = (Misdirected::default(), Instant::now());
+        let mut misdirected = Misdirected::default();
+        let start = Instant::now();
         misdirected.record((0..4).map(id), start);
         assert!(!(0..4).any(|index| misdirected.take_if_stuck(id(index), 1, start)));
         let now = start + GRACE;
@@ -77,7 +78,8 @@ mod tests {
 
     #[test]
     fn idle_partitions_make_room_for_others() {
-        let (mut misdirected, start) = (Misdirected::default(), Instant::now());
+        let mut misdirected = Misdirected::default();
+        let start = Instant::now();
         misdirected.record((0..1_000).map(id), start);
         assert_eq!(misdirected.0.len(), PARTITIONS_MAX);
         misdirected.record([id(999)], start + IDLE_MAX);

@@ -55,9 +55,18 @@ impl Session {
     /// Creates the session of a client that has completed its handshake. It must reauthenticate by `expires`.
     pub(crate) fn new(client: ClientSession, expires: Option<Instant>) -> Self {
         let names = Names::of(client.listener.stream().cloned()).with_access(client.access.clone());
-        let (memory, reauthentication) = (ResponseMemory(client.memory()), Reauthentication::new(expires));
-        let (client_id, fetches, fetch_session, misdirected) = Default::default();
-        Self { client, names, memory, client_id, fetches, fetch_session, misdirected, reauthentication }
+        let memory = ResponseMemory(client.memory());
+        let reauthentication = Reauthentication::new(expires);
+        Self {
+            client,
+            names,
+            memory,
+            client_id: Default::default(),
+            fetches: Default::default(),
+            fetch_session: Default::default(),
+            misdirected: Default::default(),
+            reauthentication,
+        }
     }
 
     pub(super) fn memory(&self) -> &ResponseMemory {

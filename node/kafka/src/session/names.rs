@@ -279,7 +279,9 @@ mod tests {
     #[test]
     fn topic_uuids_round_trip_and_foreign_uuids_are_rejected() {
         let id = TopicId(u64::MAX - 3);
-        let (state, ours, theirs) = (MetadataState::default(), names(""), names(""));
+        let state = MetadataState::default();
+        let ours = names("");
+        let theirs = names("");
         ours.set_cluster(ClusterId(1 << 100));
         theirs.set_cluster(ClusterId(2 << 100));
         assert_eq!(ours.topic_id(&state, ours.uuid(&state, id)), Some(id));

@@ -34,7 +34,8 @@ pub(crate) fn on_cluster(state: &MetadataState, access: &Access) -> i32 {
 }
 
 pub(crate) fn on_topic(state: &MetadataState, access: &Access, topic: &TopicRow) -> i32 {
-    let (has, is_ordinary) = (access.on_topic(state, topic), !topic.name.is_system());
+    let has = access.on_topic(state, topic);
+    let is_ordinary = !topic.name.is_system();
     bits(&[
         (has >= TopicAccess::See, &[DESCRIBE, DESCRIBE_CONFIGS]),
         (has >= TopicAccess::Read, &[READ]),

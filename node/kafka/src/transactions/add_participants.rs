@@ -38,7 +38,8 @@ pub(crate) async fn partitions(
     version: i16,
     request: AddPartitionsToTxnRequest,
 ) -> Result<AddPartitionsToTxnResponse, CloseReason> {
-    let (name, requested) = (request.v3_and_below_transactional_id, request.v3_and_below_topics);
+    let name = request.v3_and_below_transactional_id;
+    let requested = request.v3_and_below_topics;
     let producer = ProducerEpoch { id: request.v3_and_below_producer_id, epoch: request.v3_and_below_producer_epoch };
     check_count(requested.iter().map(|topic| topic.partitions.len()))?;
     let state = member.metadata.state();
@@ -83,7 +84,9 @@ pub(crate) async fn offsets(
     version: i16,
     request: AddOffsetsToTxnRequest,
 ) -> Result<AddOffsetsToTxnResponse, CloseReason> {
-    let (name, api, deadline) = (&request.transactional_id, ApiKey::AddOffsetsToTxn, default_deadline());
+    let name = &request.transactional_id;
+    let api = ApiKey::AddOffsetsToTxn;
+    let deadline = default_deadline();
     let producer = ProducerEpoch { id: request.producer_id, epoch: request.producer_epoch };
     let added = async {
         let id = session.names.transactional_id(&member.metadata.state(), name, api)?;

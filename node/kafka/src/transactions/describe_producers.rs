@@ -35,8 +35,10 @@ pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Fram
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<DescribeProducersRequest>()?;
     check_count(request.topics.iter().map(|topic| topic.partition_indexes.len()))?;
-    let (mut memory, deadline) = (session.memory().incremental(), default_deadline());
-    let (mut response, mut seen) = (DescribeProducersResponse::default(), SeenPartitions::default());
+    let mut memory = session.memory().incremental();
+    let deadline = default_deadline();
+    let mut response = DescribeProducersResponse::default();
+    let mut seen = SeenPartitions::default();
     for topic in request.topics {
         let ids = seen.find(
             session.names.find(&member.metadata.state(), &topic.name, 0, ApiKey::DescribeProducers),

@@ -28,7 +28,8 @@ use crate::{
 pub(crate) async fn respond(session: &Session, member: &Member, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<DescribeTransactionsRequest>()?;
-    let (mut memory, deadline) = (session.memory().incremental(), default_deadline());
+    let mut memory = session.memory().incremental();
+    let deadline = default_deadline();
     let mut response = DescribeTransactionsResponse::default();
     for transactional_id in distinct(request.transactional_ids, String::clone) {
         let found = async {
@@ -60,7 +61,8 @@ async fn describe(
     let id = names.transactional_id(&member.metadata.state(), name, ApiKey::DescribeTransactions)?;
     let found = transactions::describe(&session.client, &id, deadline).await?;
     let found = found.ok_or(KafkaError::from(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND))?;
-    let (state, mut by_topic) = (member.metadata.state(), BTreeMap::<_, Vec<_>>::new());
+    let state = member.metadata.state();
+    let mut by_topic = BTreeMap::<_, Vec<_>>::new();
     for partition in found.participants {
         by_topic.entry(partition.topic).or_default().extend(i32::try_from(partition.index));
     }

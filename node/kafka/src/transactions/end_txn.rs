@@ -24,7 +24,8 @@ pub(crate) async fn handle(
     version: i16,
     request: EndTxnRequest,
 ) -> Result<EndTxnResponse, CloseReason> {
-    let (name, raises_epoch) = (&request.transactional_id, version >= RAISES_EPOCH_SINCE);
+    let name = &request.transactional_id;
+    let raises_epoch = version >= RAISES_EPOCH_SINCE;
     let producer = ProducerEpoch { id: request.producer_id, epoch: request.producer_epoch };
     let ended = async {
         let id = session.names.transactional_id(&member.metadata.state(), name, ApiKey::EndTxn)?;

@@ -27,8 +27,10 @@ pub(crate) async fn handle(
     version: i16,
     request: TxnOffsetCommitRequest,
 ) -> Result<TxnOffsetCommitResponse, CloseReason> {
-    let (name, api) = (&request.transactional_id, ApiKey::TxnOffsetCommit);
-    let (state, mut offsets) = (member.metadata.state(), Vec::new());
+    let name = &request.transactional_id;
+    let api = ApiKey::TxnOffsetCommit;
+    let state = member.metadata.state();
+    let mut offsets = Vec::new();
     let topics = request.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.into_iter().map(Into::into).collect();
         let topic = OffsetCommitRequestTopic { name: topic.name, topic_id: 0, partitions };
@@ -43,7 +45,8 @@ pub(crate) async fn handle(
     let committed = async {
         let writer = Writer { id: id?, adds: version >= ADDS_SINCE };
         let group = groups::parse(member, &session.names, api, &request.group_id)?;
-        let (of, deadline) = (OffsetsOf::Kafka(caller), default_deadline());
+        let of = OffsetsOf::Kafka(caller);
+        let deadline = default_deadline();
         Ok::<_, Failure>(
             transactions::commit_offsets(&session.client, writer, producer, group, of, offsets, deadline).await?,
         )

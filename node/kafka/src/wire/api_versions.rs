@@ -106,7 +106,8 @@ fn list(error_code: ErrorCode) -> ApiVersionsResponse {
 /// Kafka's other features are omitted. Clients infer support for share groups from them, and a whole Kafka release from
 /// `metadata.version`.
 fn add_features(member: &Member, response: &mut ApiVersionsResponse) {
-    let (state, levels) = (member.metadata.state(), member.replicas.environment().levels);
+    let state = member.metadata.state();
+    let levels = member.replicas.environment().levels;
     let short = |level: u32| i16::try_from(level).unwrap_or(i16::MAX);
     // Older Java clients fail on a minimum of 0.
     for (name, min, max, level) in [
@@ -114,7 +115,10 @@ fn add_features(member: &Member, response: &mut ApiVersionsResponse) {
         ("quorate.metadata.level", levels.min, levels.max, state.level()),
         ("transaction.version", 2, 2, state.transactions().map_or(0, |_| 2)),
     ] {
-        let (name, min_version, max_version, level) = (name.to_owned(), short(min), short(max), short(level));
+        let name = name.to_owned();
+        let min_version = short(min);
+        let max_version = short(max);
+        let level = short(level);
         response.supported_features.push(ApiVersionsResponseSupportedFeature {
             name: name.clone(),
             min_version,

@@ -230,8 +230,10 @@ mod tests {
     #[tokio::test]
     async fn a_request_holds_memory_from_before_it_is_read_until_it_is_handled() {
         let (mut client, server) = duplex(1 << 10);
-        let (mut frames, all) = (frames(server), RequestMemory::default());
-        let (memory, [_, requests, work]) = (all.of(origin(1)), all.free());
+        let mut frames = frames(server);
+        let all = RequestMemory::default();
+        let memory = all.of(origin(1));
+        let [_, requests, work] = all.free();
         client.write_all(&METADATA[4..]).await.unwrap();
         client.write_all(&METADATA).await.unwrap();
         let frame = next(&mut frames, &memory).await.unwrap().unwrap();
@@ -269,7 +271,8 @@ mod tests {
     async fn produce_requests_have_a_separate_budget() {
         let (mut client, server) = duplex(1 << 10);
         let all = RequestMemory::default();
-        let (memory, [appends, requests, work]) = (all.of(origin(1)), all.free());
+        let memory = all.of(origin(1));
+        let [appends, requests, work] = all.free();
         let _others = (memory.arriving(false, requests).await.unwrap(), memory.working(work).await.unwrap());
         let mut produce = METADATA;
         produce[4..8].copy_from_slice(&[0, 0, 0, 3]);
@@ -287,7 +290,8 @@ mod tests {
             client.write_all(&key.to_be_bytes()).await.unwrap();
             Frames::new(server, size.to_be_bytes()).next_prefix().await.map(|prefix| prefix.unwrap().size)
         };
-        let (largest, metadata) = (NON_PRODUCE_BYTES_MAX as u32, ApiKey::Metadata.key());
+        let largest = NON_PRODUCE_BYTES_MAX as u32;
+        let metadata = ApiKey::Metadata.key();
         assert_eq!(checked_size(largest, metadata).await.unwrap(), NON_PRODUCE_BYTES_MAX);
         assert!(matches!(checked_size(largest + 1, metadata).await, Err(CloseReason::Size { .. })));
         assert_eq!(checked_size(16 << 20, ApiKey::Produce.key()).await.unwrap(), 16 << 20);

@@ -129,7 +129,8 @@ impl<S: AsyncRead + Unpin> Request<S> {
     }
 
     async fn keep(&mut self, size: usize) -> Result<(), CloseReason> {
-        let (start, end) = (self.kept.len(), self.kept.len().saturating_add(size));
+        let start = self.kept.len();
+        let end = self.kept.len().saturating_add(size);
         if end > KEPT_BYTES_MAX {
             return Err(CloseReason::Size { size: i32::try_from(end).unwrap_or(i32::MAX), size_max: KEPT_BYTES_MAX });
         }

@@ -103,7 +103,8 @@ impl Login {
         member: &Arc<Member>,
         message: &[u8],
     ) -> Result<Progress, SaslError> {
-        let (logins, from) = (&client.broker.logins, client.caller.from.ip());
+        let logins = &client.broker.logins;
+        let from = client.caller.from.ip();
         let step = std::mem::take(self);
         if !client.caller.may_log_in() {
             client.broker.audit.count_unauthenticated("connect", from);

@@ -117,7 +117,8 @@ fn a_certificate_name_grants_nothing_once_its_key_is_pinned_or_revoked() {
     let login = LoginName { user: name("anna"), credential: name("reader") };
     let trim = Call::Trim { request: TrimRequest { topic: ORDERS, partition: 0, before: 1 } };
     for row in [Row::ClientKey(ClientKeyRow { login, key: Some(key) }), Row::RevokedKey { key, revoked_at: Some(8) }] {
-        let (access, mut state) = (Access::default(), state(&["admin"]));
+        let access = Access::default();
+        let mut state = state(&["admin"]);
         access.show(key);
         access.follow(&Identity::Certified(name("anna")));
         assert_eq!(allowed(&trim, &access, &state), Ok(()));
@@ -157,7 +158,8 @@ fn the_error_names_the_missing_permission_and_how_to_grant_it() {
 #[test]
 fn permission_changes_apply_to_the_next_request() {
     let access = anna("password");
-    let (before, mut after) = (state(&["read shop/*"]), state(&[]));
+    let before = state(&["read shop/*"]);
+    let mut after = state(&[]);
     after.load(vec![Row::UsersChangedAt(8)]);
     let topic = before.topic(ORDERS).unwrap();
     assert_eq!(access.on_topic(&before, topic), TopicAccess::Read);

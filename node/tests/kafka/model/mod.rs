@@ -57,9 +57,10 @@ struct Run {
 
 impl Run {
     async fn write(&mut self, transaction: Option<&mut Transaction<'_>>) {
-        let (key, name) = (KEYS[self.random.random_range(0..KEYS.len())], &self.topic.name);
-        let (partition, timestamp_ms) =
-            (partition_of_key(key.as_bytes(), self.topic.config.partitions), self.random.random_range(1..100));
+        let key = KEYS[self.random.random_range(0..KEYS.len())];
+        let name = &self.topic.name;
+        let partition = partition_of_key(key.as_bytes(), self.topic.config.partitions);
+        let timestamp_ms = self.random.random_range(1..100);
         let log = &mut self.logs[partition as usize];
         let value = self.random.random_bool(0.7).then(|| format!("{key}-{partition}-{}", log.end));
         let record = Record { value: value.clone().map(Into::into), ..Record::new("", timestamp_ms).with_key(key) };
@@ -106,7 +107,8 @@ impl Run {
     }
 
     async fn change_setting(&mut self) {
-        let (column, partitions) = (self.random.random_range(0..=MORE_PARTITIONS), self.topic.config.partitions);
+        let column = self.random.random_range(0..=MORE_PARTITIONS);
+        let partitions = self.topic.config.partitions;
         let is_permitted = is_permitted(&self.options, column);
         match SETTINGS.get(column) {
             None => assert_eq!(self.alter(TopicAlteration::default().partitions(partitions + 1)).await, is_permitted),
@@ -171,13 +173,13 @@ impl Run {
 /// Tries all combinations of the other settings with a cleanup policy.
 async fn compare_topics(policy: &str) {
     let (seed, steps) = std::env::var("QUORATE_MODEL_SEED").map_or((1_u64, 6), |seed| (seed.parse().unwrap(), 20));
-    let (archive, http) = (
-        tempfile::tempdir().unwrap(),
-        Address::loopback(quorate_testing::free_ports(1).unwrap()[0].try_into().unwrap()),
-    );
+    let archive = tempfile::tempdir().unwrap();
+    let http = Address::loopback(quorate_testing::free_ports(1).unwrap()[0].try_into().unwrap());
     let server = Server::configured(|config| {
-        (config.archive.url, config.http_listen) = (Some(archive.path().display().to_string()), Some(http.clone()));
-        (config.compaction.check_interval, config.retention.check_interval) = (SECOND / 5, SECOND / 2);
+        config.archive.url = Some(archive.path().display().to_string());
+        config.http_listen = Some(http.clone());
+        config.compaction.check_interval = SECOND / 5;
+        config.retention.check_interval = SECOND / 2;
     });
     let server = server.await;
     let sdk = server.sdk().await;
@@ -189,8 +191,8 @@ async fn compare_topics(policy: &str) {
         if changes.names("remote.storage.enable") {
             changes = changes.set("segment.ms", 500).set("local.retention.bytes", 1);
         }
-        let (mut options, config) =
-            (TopicOptions::default(), TopicConfig { partitions: 2, replication_factor: 1, ..TopicConfig::default() });
+        let mut options = TopicOptions::default();
+        let config = TopicConfig { partitions: 2, replication_factor: 1, ..TopicConfig::default() };
         drop(options.apply(&changes, &mut config.clone()));
         println!("\n{options:?}");
         let name = TopicName::parse(&format!("topic-{combination}")).unwrap();

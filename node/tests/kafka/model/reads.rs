@@ -44,7 +44,8 @@ impl Run {
             }
             offsets.push((PartitionId { topic: self.topic.id, index }, Some(from)));
         }
-        let (key, time_ms) = (KEYS[self.random.random_range(0..KEYS.len())], self.random.random_range(1..100));
+        let key = KEYS[self.random.random_range(0..KEYS.len())];
+        let time_ms = self.random.random_range(1..100);
         self.compare_time(time_ms).await;
         self.compare_key(key).await;
         self.compare_table(key).await;
@@ -53,8 +54,8 @@ impl Run {
 
     /// Returns the head and the body of the response.
     async fn get(&self, path: &str) -> (String, String) {
-        let (mut stream, mut response) =
-            (TcpStream::connect((self.http.host(), self.http.port())).await.unwrap(), String::new());
+        let mut stream = TcpStream::connect((self.http.host(), self.http.port())).await.unwrap();
+        let mut response = String::new();
         stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n").as_bytes()).await.unwrap();
         timeout(PATIENCE, stream.read_to_string(&mut response)).await.unwrap().unwrap();
         response.split_once("\r\n\r\n").map(|(head, body)| (head.to_lowercase(), body.to_owned())).unwrap()
@@ -70,7 +71,10 @@ impl Run {
 
     async fn compare_records(&mut self, partition: u32, from: u64) {
         let log = &self.logs[partition as usize];
-        let (expected, end, mut native, mut position) = (log.readable(from), log.stable_end(), Vec::new(), from);
+        let expected = log.readable(from);
+        let end = log.stable_end();
+        let mut native = Vec::new();
+        let mut position = from;
         while position < end {
             let read = self.sdk.read(&self.topic, partition, position, 200).await.unwrap();
             assert!(read.next_offset > position);
@@ -94,15 +98,18 @@ impl Run {
 
     /// Reads as a Kafka consumer. One of version 4 would deliver the markers at or after its position.
     async fn consume(&mut self, version: i16, partition: u32, offsets: std::ops::Range<u64>) -> Vec<Seen> {
-        let (mut position, mut found) = (offsets.start.cast_signed(), Vec::new());
+        let mut position = offsets.start.cast_signed();
+        let mut found = Vec::new();
         while position < offsets.end.cast_signed() {
             let request = fetch(&self.topic.name.to_string(), [(partition.cast_signed(), position)], PATIENCE);
             let mut response = self.kafka.call(version, &FetchRequest { isolation_level: 1, ..request }).await;
-            let (mut batches, from) =
-                (response.responses[0].partitions[0].records.take().unwrap().into_bytes(), position);
+            let mut batches = response.responses[0].partitions[0].records.take().unwrap().into_bytes();
+            let from = position;
             while !batches.is_empty() {
                 let number = |at: usize| i32::from_be_bytes(batches[at..at + 4].try_into().unwrap());
-                let (base_offset, length, last_offset_delta) = (i64::from(number(4)), number(8), number(23));
+                let base_offset = i64::from(number(4));
+                let length = number(8);
+                let last_offset_delta = number(23);
                 let batch = batches.split_to(12 + length as usize);
                 position = base_offset + i64::from(last_offset_delta) + 1;
                 if batch[CONTROL.0] & CONTROL.1 != 0 {
@@ -121,7 +128,8 @@ impl Run {
 
     /// As in Kafka, a lookup may find a marker or a record that is not committed.
     async fn compare_time(&mut self, ms: i64) {
-        let (log, name) = (&self.logs[0], &self.topic.name);
+        let log = &self.logs[0];
+        let name = &self.topic.name;
         let native = self.sdk.offset_by(name, 0, OffsetQuery::AtTime { ms }, TimeKind::Timestamp).await.unwrap();
         let first = log.committed().find(|entry| entry.timestamp_ms >= ms).map_or(log.end, |entry| entry.offset);
         assert!((log.start..=first).contains(&native), "{ms}: {native} in {log:?}");
@@ -139,8 +147,8 @@ impl Run {
 
     async fn compare_key(&self, key: &'static str) {
         let log = &self.logs[partition_of_key(key.as_bytes(), self.topic.config.partitions) as usize];
-        let (stream, path) =
-            (self.sdk.key(&self.topic.name, key), format!("/v1/topics/{}/keys/{key}", self.topic.name));
+        let stream = self.sdk.key(&self.topic.name, key);
+        let path = format!("/v1/topics/{}/keys/{key}", self.topic.name);
         if log.holds_back(Some(key)) {
             timeout(SECOND, stream.read()).await.unwrap_err();
             timeout(SECOND, stream.get()).await.unwrap_err();
@@ -184,7 +192,8 @@ impl Run {
         // These use the offsets that the nodes report periodically.
         let total: u64 = lags.values().map(|lag| lag.records).sum();
         eventually(async || {
-            let (listed, metrics) = (self.get("/v1/groups").await.1, self.get("/metrics").await.1);
+            let listed = self.get("/v1/groups").await.1;
+            let metrics = self.get("/metrics").await.1;
             let series = metrics.lines().filter(|line| line.starts_with("quorate_consumer_group_lag{"));
             let sum: f64 = series.map(|line| line.rsplit_once(' ').unwrap().1.parse::<f64>().unwrap()).sum();
             (serde_json::from_str::<Value>(&listed).unwrap()[0]["lag"] == total && sum as u64 == total).then_some(())

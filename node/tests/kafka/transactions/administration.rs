@@ -118,7 +118,8 @@ async fn a_cluster_with_an_older_node_rejects_transactions_and_says_why() {
     assert_eq!(transaction_version(&mut client).await, None);
     let mut producer = Producer::new(client, ID, V2);
     assert_eq!(producer.init().await, DENIED);
-    (producer.id, producer.epoch) = (1, 0);
+    producer.id = 1;
+    producer.epoch = 0;
     assert_eq!(producer.produce(0, "value").await, Err(DENIED));
     server.stop().await;
 }

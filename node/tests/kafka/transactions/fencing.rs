@@ -64,7 +64,9 @@ async fn a_transaction_is_aborted_after_its_timeout_and_the_producer_can_recover
     for versions in [V1, V2] {
         let (server, mut client) = start().await;
         let mut producer = Producer::start(&server.address, ID, versions).await;
-        (producer.timeout_ms, producer.id, producer.epoch) = (2_000, -1, -1);
+        producer.timeout_ms = 2_000;
+        producer.id = -1;
+        producer.epoch = -1;
         assert_eq!(producer.init().await, OK);
         producer.write(0, "late").await;
         eventually(async || (describe(&mut client, ID).await.transaction_state == "CompleteAbort").then_some(())).await;
@@ -139,7 +141,8 @@ async fn leader(bootstrap: &Address, index: i32) -> Option<Client> {
 /// Appends a record to both partitions, through their leaders.
 async fn write_to_leaders(producer: &mut Producer, bootstrap: &Address, value: &str) {
     for index in [0, 1] {
-        let (version, request) = (producer.versions.produce, producer.producing(index, value));
+        let version = producer.versions.produce;
+        let request = producer.producing(index, value);
         eventually(async || {
             let response = leader(bootstrap, index).await?.call(version, &request).await;
             (response.responses[0].partition_responses[0].error_code == OK).then_some(())

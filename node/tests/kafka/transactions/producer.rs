@@ -117,7 +117,9 @@ impl Producer {
         })
         .await;
         if response.error_code == OK {
-            (self.id, self.epoch, self.sequences) = (response.producer_id, response.producer_epoch, [0; 2]);
+            self.id = response.producer_id;
+            self.epoch = response.producer_epoch;
+            self.sequences = [0; 2];
         }
         response.error_code
     }
@@ -181,7 +183,9 @@ impl Producer {
         let request = self.ending(committed);
         let response = self.client.call(self.versions.end, &request).await;
         if response.error_code == OK && self.versions == V2 {
-            (self.id, self.epoch, self.sequences) = (response.producer_id, response.producer_epoch, [0; 2]);
+            self.id = response.producer_id;
+            self.epoch = response.producer_epoch;
+            self.sequences = [0; 2];
         }
         response.error_code
     }
@@ -201,12 +205,14 @@ pub(super) async fn read(client: &mut Client, index: i32, isolation: i8) -> Vec<
     let field = |batch: &Bytes, at: usize, size: usize| {
         batch[at..at + size].iter().fold(0, |number, byte| number << 8 | i64::from(*byte))
     };
-    let (mut position, mut values) = (0, Vec::new());
+    let mut position = 0;
+    let mut values = Vec::new();
     loop {
         let mut found = client.fetch(&fetching(index, position, isolation, Duration::ZERO)).await.remove(0);
         assert_eq!((found.error_code, found.aborted_transactions.take().unwrap_or_default()), (OK, Vec::new()));
         let end = if isolation == COMMITTED { found.last_stable_offset } else { found.high_watermark };
-        let (before, mut bytes) = (position, found.records.take().unwrap().into_bytes());
+        let before = position;
+        let mut bytes = found.records.take().unwrap().into_bytes();
         while !bytes.is_empty() {
             let batch = bytes.split_to(12 + field(&bytes, 8, 4) as usize);
             position = field(&batch, 0, 8) + field(&batch, layout::LAST_OFFSET_DELTA, 4) + 1;

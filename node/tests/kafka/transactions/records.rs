@@ -130,7 +130,9 @@ async fn retried_requests_have_no_second_effect() {
             producer.sequences = [0; 2];
             assert_eq!(producer.write(0, "once").await, 0);
         }
-        let (late, commit, abort) = (producer.producing(0, "late"), producer.ending(true), producer.ending(false));
+        let late = producer.producing(0, "late");
+        let commit = producer.ending(true);
+        let abort = producer.ending(false);
         let ended = producer.client.call(versions.end, &commit).await;
         assert_eq!(ended.error_code, OK);
         assert_eq!(producer.client.call(versions.end, &commit).await, ended);
@@ -163,7 +165,8 @@ async fn the_batch_that_stands_for_a_marker_has_its_leader_epoch() {
     let mut from = async |offset| {
         client.fetch(&fetch(TOPIC, [(0, offset)], PATIENCE)).await.remove(0).records.unwrap().into_bytes()
     };
-    let (record, marker) = (from(0).await, from(1).await);
+    let record = from(0).await;
+    let marker = from(1).await;
     assert_eq!(marker, filler(1, 1, leader_epoch(&record)));
     server.stop().await;
 }

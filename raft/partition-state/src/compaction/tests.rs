@@ -19,7 +19,8 @@ fn with_runs(runs: &[(Range<u64>, u64)]) -> Compaction {
 }
 
 fn completed(state: &Compaction, clean_to: u64, time_ms: i64, served: Option<u64>) -> Option<Compaction> {
-    let (generation, expired_to) = (state.generation, state.expired_to(RETENTION_MS, time_ms));
+    let generation = state.generation;
+    let expired_to = state.expired_to(RETENTION_MS, time_ms);
     let served = served.map(|index| Served { index, purge_index: index + 1 });
     let complete =
         Complete { generation, clean_to, time_ms, is_time_agreed: true, expired_to, served, ..Complete::default() };

@@ -12,18 +12,21 @@ fn frame(index: u64, producer_id: i64, base_sequence: i32, records: i32, expecte
     let mut builder = BatchBuilder::new(Compression::None);
     (0..records).for_each(|_| _ = builder.push(&Record::new("value", 1)));
     let payload = builder.build(ProducerStamp { producer_id, producer_epoch: 0, base_sequence }).unwrap();
-    let (kind, stamp) = (FrameKind::Batch, None);
+    let kind = FrameKind::Batch;
+    let stamp = None;
     Frame { kind, term: 1, index, leader_time_ms: 0, expected_end_offset, payload, stamp, next_offset: 0 }
 }
 
 fn blank(index: u64) -> Frame {
-    let (kind, payload) = (FrameKind::Blank, bytes::Bytes::new());
+    let kind = FrameKind::Blank;
+    let payload = bytes::Bytes::new();
     Frame { kind, payload, ..frame(index, 1, 0, 1, None) }
 }
 
 /// Shows the tracker an entry as a recovery reads it from disk.
 fn recover(tracker: &mut Tracker, frame: &Frame, applied_through: Option<u64>) -> Result<(), String> {
-    let (mut heads, mut parts) = (BytesMut::new(), Vec::new());
+    let mut heads = BytesMut::new();
+    let mut parts = Vec::new();
     frame.encode_for_wire(&mut heads, &mut parts);
     let bytes = parts.concat();
     let rejected = frame.kind.is_batch() && frame.stamp.is_none();

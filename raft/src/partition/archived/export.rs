@@ -57,8 +57,10 @@ impl PartitionReplica {
     pub fn cut_applied(&self) -> Result<Cut, ProposeError> {
         // Locked first, so that a purge for a later state finds the hold.
         let mut hold = self.upload_hold.lock();
-        let (log, committed) = (self.raft.store().log(), self.machine.now());
-        let (changes, offset) = (&committed.chain.changed_at, committed.high_watermark);
+        let log = self.raft.store().log();
+        let committed = self.machine.now();
+        let changes = &committed.chain.changed_at;
+        let offset = committed.high_watermark;
         let index =
             if changes.end == committed.end_index { changes.start.max(log.start().index) } else { committed.end_index };
         #[cfg(feature = "planted-bugs")]
@@ -142,13 +144,16 @@ impl PartitionReplica {
     /// # Errors
     /// If the log cannot be read, or no longer has them.
     pub async fn export(&self, start: Position, end_index: u64, bytes_max: usize) -> Result<Vec<Frame>, FetchError> {
-        let (mut entries, mut next, mut size) = (Vec::new(), start, 0);
+        let mut entries = Vec::new();
+        let mut next = start;
+        let mut size = 0;
         while next.index < end_index && size < bytes_max {
             let step = self.background().step(READ_BYTES.min(bytes_max - size));
             let frames = self.frames(ReadStart::Index(next.index), end_index, step).await?;
             frames.first().filter(|first| first.index == next.index).ok_or(FetchError::Missing(next.offset))?;
             let bytes: usize = frames.iter().map(Frame::wire_size).sum();
-            (next, size) = (next.after(&frames), size + bytes);
+            next = next.after(&frames);
+            size += bytes;
             entries.extend(frames);
             yield_to_appends(self.background(), BackgroundWork::Upload, bytes as u64 / Pace::STAGES).await;
             tokio::task::consume_budget().await;

@@ -86,8 +86,8 @@ impl LogRestore {
             let GroupState::Partition(state) = Checkpoint::decode(checkpoint).map_err(text)?.state else {
                 return Err("the archived checkpoint is not that of a partition".to_owned());
             };
-            let (start, state) =
-                (LogStart { index: start.index, term: start.term, offset: start.offset }, state.with_chain(chain));
+            let start = LogStart { index: start.index, term: start.term, offset: start.offset };
+            let state = state.with_chain(chain);
             durably(|done| self.log.restart_at(start, self.checkpoint(state.clone()), done))?;
             self.tracker = Tracker::new(state);
         } else if self.next_index() == start.index
@@ -125,7 +125,8 @@ impl LogRestore {
     /// Returns true if the log lacks compacted records that its state retains.
     #[must_use]
     pub fn lacks_compacted(&self) -> bool {
-        let (compaction, start) = (self.tracker.state().compaction(), self.tracker.state().log_start_offset());
+        let compaction = self.tracker.state().compaction();
+        let start = self.tracker.state().log_start_offset();
         compaction.copied_to() > start && !compaction.missing(start, self.log.start()).is_empty()
     }
 
@@ -134,7 +135,8 @@ impl LogRestore {
     /// # Errors
     /// If they ended elsewhere, or the log cannot be written.
     pub fn finish(&mut self, end: Position) -> Result<(), String> {
-        let (term, mut index) = (end.term + RECOVERY_TERMS_SKIPPED, self.next_index());
+        let term = end.term + RECOVERY_TERMS_SKIPPED;
+        let mut index = self.next_index();
         let last_term = index.checked_sub(1).and_then(|last| self.log.term_of(last)).unwrap_or(0);
         if last_term > term {
             // Raft has run on it.

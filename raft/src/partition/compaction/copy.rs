@@ -34,7 +34,8 @@ struct Packer {
 impl Packer {
     /// Adds the records of a batch that are neither marked nor below `start`.
     fn add(&mut self, batch: &StoredBatch, dead: &Dead, start: u64) {
-        let (first, count) = (self.position.unwrap_or(batch.first_offset()), batch.record_count());
+        let first = self.position.unwrap_or(batch.first_offset());
+        let count = batch.record_count();
         self.position = self.position.map(|position| position + count);
         let dead_count = (first..first + count).filter(|number| dead.records.contains(*number)).count() as u64;
         if dead_count == count || batch.next_offset() <= start {
@@ -100,10 +101,13 @@ impl Pass<'_> {
     /// Replaces adjacent runs with one run.
     pub(super) async fn copy_runs(&mut self, runs: Vec<(&Run, Dead)>) -> Result<(), PassError> {
         let Some(((first, _), (last, _))) = runs.first().zip(runs.last()) else { return Ok(()) };
-        let (offsets, mut new) = (first.offsets.start..last.offsets.end, NewRun::default());
+        let offsets = first.offsets.start..last.offsets.end;
+        let mut new = NewRun::default();
         for (run, dead) in runs {
-            let (dead, mut scan) = (Arc::new(dead), Scan::of_run(run));
-            (new.packer.position, new.dropped_to) = (Some(0), new.dropped_to.max(dead.dropped_to));
+            let dead = Arc::new(dead);
+            let mut scan = Scan::of_run(run);
+            new.packer.position = Some(0);
+            new.dropped_to = new.dropped_to.max(dead.dropped_to);
             while let Some(batches) = scan.next(self).await? {
                 self.copy(&mut new, batches, &dead).await?;
             }
@@ -113,7 +117,8 @@ impl Pass<'_> {
 
     /// Replaces the first original batches in `offsets` with one run. Returns the offset of the next one.
     pub(super) async fn copy_originals(&mut self, offsets: Range<u64>, dead: &Arc<Dead>) -> Result<u64, PassError> {
-        let (mut new, mut scan) = (NewRun::default(), Scan::of_offsets(offsets.clone()));
+        let mut new = NewRun::default();
+        let mut scan = Scan::of_offsets(offsets.clone());
         while new.read_bytes < self.run_bytes
             && new.read_records < self.limits.run_records()
             && let Some(batches) = scan.next(self).await?
@@ -127,7 +132,8 @@ impl Pass<'_> {
     async fn copy(&mut self, new: &mut NewRun, batches: Vec<StoredBatch>, dead: &Arc<Dead>) -> Result<(), PassError> {
         new.read_bytes += batches.iter().map(StoredBatch::size).sum::<usize>();
         new.read_records += batches.iter().map(StoredBatch::record_count).sum::<u64>();
-        let (dead, start) = (dead.clone(), self.replica.log_start_offset());
+        let dead = dead.clone();
+        let start = self.replica.log_start_offset();
         let add = move |packer: &mut Packer| batches.iter().for_each(|batch| packer.add(batch, &dead, start));
         new.packer = off_thread(std::mem::take(&mut new.packer), add).await?;
         self.propose_entries(new, 1).await

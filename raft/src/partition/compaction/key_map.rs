@@ -41,7 +41,8 @@ impl KeyMap {
     pub(super) fn new(bytes_max: usize, record_count: u64) -> Self {
         let wanted = usize::try_from(record_count).unwrap_or(usize::MAX).saturating_mul(2);
         let slots_max = (bytes_max / size_of::<Slot>()).min(wanted).max(SLOTS_MIN);
-        let (slots, sort_at) = (Vec::with_capacity(slots_max), slots_max.min(FIRST_SLOTS));
+        let slots = Vec::with_capacity(slots_max);
+        let sort_at = slots_max.min(FIRST_SLOTS);
         Self { hasher: RandomState::new(), slots, slots_max, sort_at, from: [0; 2], to: None }
     }
 
@@ -117,7 +118,8 @@ mod tests {
             slots in SLOTS_MIN..300,
         ) {
             let mut map = KeyMap::new(slots * size_of::<Slot>(), keys.len() as u64);
-            let (mut superseded, mut last) = (BTreeSet::new(), BTreeMap::new());
+            let mut superseded = BTreeSet::new();
+            let mut last = BTreeMap::new();
             loop {
                 for (offset, key) in (0..).zip(&keys) {
                     if let Some(hash) = map.hash(&key.to_le_bytes()) {

@@ -129,7 +129,8 @@ impl Marker {
 impl Pass<'_> {
     /// Marks the records to remove from these original offsets, and from each of these runs.
     pub(super) async fn mark(&mut self, originals: Range<u64>, runs: &[&Run]) -> Result<(Dead, Vec<Dead>), PassError> {
-        let (rules, dead) = (self.rules.clone(), |numbers| Dead { records: Bits::new(numbers), dropped_to: 0 });
+        let rules = self.rules.clone();
+        let dead = |numbers| Dead { records: Bits::new(numbers), dropped_to: 0 };
         let map = KeyMap::new(self.limits.map_bytes(), rules.dirty.end.saturating_sub(rules.dirty.start));
         let mut marker = Marker { map, rules, originals: dead(originals), findings: self.findings };
         let mut of_runs: Vec<Dead> = runs.iter().map(|run| dead(0..run.record_count)).collect();
@@ -145,7 +146,8 @@ impl Pass<'_> {
             })
             .await?;
             for (run, dead) in runs.iter().zip(&mut of_runs) {
-                let (mut scan, mut position) = (Scan::of_run(run), 0);
+                let mut scan = Scan::of_run(run);
+                let mut position = 0;
                 while let Some(batches) = scan.next(self).await? {
                     self.check_term()?;
                     let state = (marker, std::mem::take(dead), position);

@@ -185,7 +185,8 @@ impl PartitionReplica {
     async fn plan(&self, policy: &CompactionPolicy) -> Result<(Option<Plan>, Committed, Sizes), FetchError> {
         let segments = self.original_segments().await;
         let committed = self.machine.now();
-        let (compaction, high_watermark) = (&*committed.compaction, committed.stable_end());
+        let compaction = &*committed.compaction;
+        let high_watermark = committed.stable_end();
         let sizes = Sizes::new(&committed, &segments);
         let dirty_from = compaction.clean_to().max(committed.log_start_offset);
         let active_from = segments.last().map_or(0, |active| active.base_offset);
@@ -229,7 +230,8 @@ impl PartitionReplica {
         let term = self.term();
         self.raft.linearize().await?;
         let (Some(plan), committed, sizes) = self.plan(policy).await? else { return Ok(None) };
-        let (compaction, start) = (&committed.compaction, committed.log_start_offset);
+        let compaction = &committed.compaction;
+        let start = committed.log_start_offset;
         let first_original = committed.first_original();
         // Each original record needs a bit. Those beyond the limit are only copied, and the next pass compacts them.
         let clean_to = plan.clean_to.min(first_original + limits.run_records());
@@ -332,7 +334,8 @@ impl Pass<'_> {
         seals: bool,
         runs: &[Run],
     ) -> Result<Option<u64>, PassError> {
-        let (mut sealed_at, mut must_seal) = (None, seals);
+        let mut sealed_at = None;
+        let mut must_seal = seals;
         let records_max = self.limits.run_records();
         let mut merged = split(runs, |run| (run.bytes, run.record_count), (self.run_bytes as u64, records_max));
         merged.sort_by_key(|runs| first_index(runs));
@@ -348,7 +351,8 @@ impl Pass<'_> {
             if std::mem::take(&mut must_seal) {
                 (sealed_at, originals.end) = self.seal().await?;
             }
-            let (of_originals, mut of_runs) = (Arc::new(of_originals), of_runs.into_iter());
+            let of_originals = Arc::new(of_originals);
+            let mut of_runs = of_runs.into_iter();
             for runs in group.iter().map(Some).chain([None]) {
                 let before = runs.map_or(u64::MAX, |runs| first_index(runs));
                 while self.begins_before(&mut originals, before).await? {

@@ -81,13 +81,15 @@ impl Facts<'_> {
         let end = sealed_to.min(young_from);
         // The copies of the last pass can be purged only after the batches that precede them in the log.
         let frees_last_copy = last_pass.is_none_or(|pass| end >= pass.began_at.min(sealed_to));
-        let (clean, dirty) = (self.sizes.bytes(0..dirty_from) as f64, self.sizes.bytes(dirty_from..end) as f64);
+        let clean = self.sizes.bytes(0..dirty_from) as f64;
+        let dirty = self.sizes.bytes(dirty_from..end) as f64;
         if end > dirty_from && frees_last_copy && dirty >= policy.dirty_ratio * (clean + dirty) {
             return Some(plan(PassReason::DirtyRatio, end, end > active_from));
         }
         // This pass compacts no further records: their tombstones would cause another one, and so on.
         // It also starts the aging of tombstones that were compacted while there was no cluster time.
-        let (clean_to, now_ms) = (compaction.clean_to(), self.now_ms?);
+        let clean_to = compaction.clean_to();
+        let now_ms = self.now_ms?;
         let is_due =
             compaction.expired_to(ms(policy.delete_retention), now_ms) >= clean_to || compaction.marked_to() < clean_to;
         (is_due && last_pass?.has_tombstones).then(|| plan(PassReason::Tombstones, dirty_from, true))

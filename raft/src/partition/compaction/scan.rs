@@ -31,7 +31,8 @@ impl<'a> Scan<'a> {
 
     /// Returns the next batches, or `None` at the end.
     pub(super) async fn next(&mut self, pass: &Pass<'_>) -> Result<Option<Vec<StoredBatch>>, FetchError> {
-        let (replica, budget) = (pass.replica, pass.replica.background());
+        let replica = pass.replica;
+        let budget = pass.replica.background();
         let bytes_max = pass.limits.pace.step(budget.step(CHUNK_BYTES)).min(pass.run_bytes);
         let mut attempts = replica.attempts();
         let (mut batches, end) = loop {

@@ -26,7 +26,8 @@ pub(super) struct PostponedSeal {
 impl PartitionReplica {
     /// Returns the postponed `Seal`, unless another leader may have copied records since, or a newer request follows it.
     pub(super) fn postponed_seal(&self) -> Option<PostponedSeal> {
-        let (seal, request) = (self.cleaner.lock().postponed_seal?, self.machine.now().compaction.pending?);
+        let seal = self.cleaner.lock().postponed_seal?;
+        let request = self.machine.now().compaction.pending?;
         (seal.term == self.term() && request.index < seal.index).then_some(seal)
     }
 }

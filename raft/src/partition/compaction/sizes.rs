@@ -24,7 +24,8 @@ pub(in crate::partition) fn share(offsets: &Range<u64>, bytes: u64, wanted: Rang
 impl Sizes {
     /// `segments` must not count their `Survivors` entries.
     pub(super) fn new(committed: &Committed, segments: &[SegmentInfo]) -> Self {
-        let (compaction, start) = (&committed.compaction, committed.log_start_offset);
+        let compaction = &committed.compaction;
+        let start = committed.log_start_offset;
         let runs = compaction.runs_from(start).iter().map(|run| share(&run.offsets, run.bytes, start..u64::MAX));
         let ends = segments.iter().skip(1).map(|next| next.base_offset).chain([committed.high_watermark]);
         let originals = |(segment, end): (&SegmentInfo, u64)| {
@@ -51,7 +52,8 @@ impl PartitionReplica {
             if self.cleaner.lock().survivor_bytes.contains_key(&segment.number) {
                 continue;
             }
-            let (store, base_index) = (self.raft.store().clone(), segment.base_index);
+            let store = self.raft.store().clone();
+            let base_index = segment.base_index;
             let read = move || {
                 let (_, state) = store.log().last_checkpoint(base_index).filter(|(index, _)| *index == base_index)?;
                 let GroupState::Partition(state) = Checkpoint::decode(state).ok()?.state else { return None };

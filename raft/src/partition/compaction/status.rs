@@ -76,10 +76,11 @@ impl PartitionReplica {
     pub fn compaction_status(&self) -> CompactionStatus {
         let segments = self.known_original_segments();
         let committed = self.machine.now();
-        let (sizes, compaction, cleaner) =
-            (Sizes::new(&committed, &segments), &committed.compaction, self.cleaner.lock());
-        let (clean_to, undecodable_at) =
-            (compaction.clean_to(), compaction.last_pass.and_then(|pass| pass.undecodable_at));
+        let sizes = Sizes::new(&committed, &segments);
+        let compaction = &committed.compaction;
+        let cleaner = self.cleaner.lock();
+        let clean_to = compaction.clean_to();
+        let undecodable_at = compaction.last_pass.and_then(|pass| pass.undecodable_at);
         CompactionStatus {
             clean_to,
             clean_bytes: sizes.bytes(0..clean_to),

@@ -53,7 +53,8 @@ impl PartitionReplica {
     /// # Errors
     /// If the log cannot be read, or the index cannot be written.
     pub async fn index_keys(&self, partitions: u32) -> Result<bool, FetchError> {
-        let (index, end) = (self.key_index(partitions).await?, self.high_watermark());
+        let index = self.key_index(partitions).await?;
+        let end = self.high_watermark();
         #[cfg(feature = "planted-bugs")]
         let end = match quorate_planted_bugs::PlantedBug::IndexAheadOfLog.is_planted() {
             true => self.raft.store().log().end_offset(),
@@ -96,7 +97,8 @@ impl PartitionReplica {
     /// # Errors
     /// If the index cannot be opened.
     pub async fn key_index_status(&self, partitions: u32) -> Result<KeyIndexStatus, FetchError> {
-        let (index, log_start_offset) = (self.key_index(partitions).await?, self.log_start_offset());
+        let index = self.key_index(partitions).await?;
+        let log_start_offset = self.log_start_offset();
         Ok(KeyIndexStatus {
             indexed_to: index.end().max(log_start_offset),
             needs_archive: self.is_only_archived(index.end().max(log_start_offset)),
@@ -129,7 +131,8 @@ impl PartitionReplica {
             return Ok(index.clone());
         }
         let is_rebuilt = current.as_ref().inspect(|index| index.retire()).is_some();
-        let (shared, replica) = (self.key_indexes.clone(), self.raft.id());
+        let shared = self.key_indexes.clone();
+        let replica = self.raft.id();
         let opened = self.cold_reads.blocking(move || KeyIndex::open(shared, replica, partitions, is_rebuilt)).await?;
         Ok(current.insert(Arc::new(opened.map_err(unusable)?)).clone())
     }

@@ -26,9 +26,12 @@ impl PartitionReplica {
         let Some(index) = self.key_index.lock().await.clone().filter(|index| !index.is_retired()) else {
             return Ok(false);
         };
-        let (committed, all) = (self.machine.now(), index.index_files());
-        let (compaction, log_start_offset) = (&committed.compaction, committed.log_start_offset);
-        let (clean_to, generation) = (compaction.clean_to(), compaction.last_pass.map_or(0, |pass| pass.generation));
+        let committed = self.machine.now();
+        let all = index.index_files();
+        let compaction = &committed.compaction;
+        let log_start_offset = committed.log_start_offset;
+        let clean_to = compaction.clean_to();
+        let generation = compaction.last_pass.map_or(0, |pass| pass.generation);
         let copied: u64 = compaction.runs_with_records(log_start_offset).map(|run| run.record_count).sum();
         let originals = all.last().map_or(0, |last| last.offsets.end.saturating_sub(committed.first_original()));
         let is_bloated = all.iter().map(|file| file.rows).sum::<u64>() > 2 * (copied + originals);

@@ -138,8 +138,8 @@ mod tests {
         assert!(turns.plain(BatchKeys::Unknown).now_or_never().is_none());
         drop(other);
 
-        let (mut first, mut second) =
-            (Box::pin(turns.conditional(2)), Box::pin(turns.plain(BatchKeys::Known(vec![2]))));
+        let mut first = Box::pin(turns.conditional(2));
+        let mut second = Box::pin(turns.plain(BatchKeys::Known(vec![2])));
         assert!((&mut first).now_or_never().is_none() && (&mut second).now_or_never().is_none());
         drop(plain);
         let first = first.now_or_never().unwrap();

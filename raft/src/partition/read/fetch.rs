@@ -151,7 +151,9 @@ impl PartitionReplica {
         let rows = &table[table.partition_point(|row| row.contents.end <= offset)..];
         let first = rows.first().ok_or(FetchError::Missing(offset))?;
         let frames = self.frames(ReadStart::Index(first.index), run.table_index, bytes_max).await?;
-        let (mut batches, mut bytes, mut rows) = (Vec::new(), 0, rows.iter().peekable());
+        let mut batches = Vec::new();
+        let mut bytes = 0;
+        let mut rows = rows.iter().peekable();
         'entries: for frame in &frames {
             // Other entries may lie between those of the run.
             let Some(row) = rows.next_if(|row| row.index == frame.index) else { continue };

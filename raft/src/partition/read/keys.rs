@@ -154,8 +154,10 @@ impl PartitionReplica {
     }
 
     async fn scan_key_at(&self, committed: &Committed, query: &KeyQuery) -> Result<KeyRecords, FetchError> {
-        let (mut read, mut read_bytes) = (KeyRecords { next_offset: query.from, ..KeyRecords::default() }, 0);
-        let (mut from, mut first_open) = (query.from.max(committed.log_start_offset), None);
+        let mut read = KeyRecords { next_offset: query.from, ..KeyRecords::default() };
+        let mut read_bytes = 0;
+        let mut from = query.from.max(committed.log_start_offset);
+        let mut first_open = None;
         let step_bytes = SCAN_BYTES.min(query.bytes_max.max(BATCH_BYTES_MIN));
         while from < committed.high_watermark && !read.is_held_back && (first_open.is_none() || from < query.needed_to)
         {
@@ -165,12 +167,12 @@ impl PartitionReplica {
             }
             let Fetched { mut frames, compacted, .. } = self.read_at(committed, from, step_bytes).await?;
             let end = compacted.map(|range| range.end).or(frames.last().map(|last| last.next_offset));
-            let (end, aborted) =
-                (end.ok_or(FetchError::Missing(from))?, self.aborted_among(committed, &frames, from).await?);
+            let end = end.ok_or(FetchError::Missing(from))?;
+            let aborted = self.aborted_among(committed, &frames, from).await?;
             frames.retain(|frame| frame.kind != FrameKind::Marker && !aborted.contain(frame));
             while let Some(first) = frames.first() {
-                let (is_open, start) =
-                    (committed.is_open(first), first.stamp.map_or(from, |stamp| stamp.base_offset.max(from)));
+                let is_open = committed.is_open(first);
+                let start = first.stamp.map_or(from, |stamp| stamp.base_offset.max(from));
                 let count = frames.iter().take_while(|frame| committed.is_open(frame) == is_open).count();
                 let alike = frames.drain(..count).collect();
                 if is_open && first_open.is_some() {
@@ -183,7 +185,9 @@ impl PartitionReplica {
                     (batches, _) => read.batches.extend(batches),
                 }
             }
-            (from, read.next_offset, read_bytes) = (end, first_open.unwrap_or(end), read_bytes + step_bytes);
+            from = end;
+            read.next_offset = first_open.unwrap_or(end);
+            read_bytes += step_bytes;
         }
         Ok(KeyRecords { is_complete: true, ..read })
     }
@@ -226,7 +230,8 @@ impl PartitionReplica {
     ) -> Result<(Vec<Bytes>, Option<u64>), FetchError> {
         let key = key.clone();
         let select = move |frames: &[Frame]| {
-            let (mut batches, mut last) = (Vec::new(), None);
+            let mut batches = Vec::new();
+            let mut last = None;
             for frame in frames {
                 let mut wanted = Vec::new();
                 for_each_key_of(frame, |at, of| wanted.extend((*of == *key && offsets.contains(&at)).then_some(at)));
@@ -256,11 +261,14 @@ impl KeyView<'_> {
         let single_to = if query.only_last { end } else { end.min(self.committed.compaction.clean_to()) };
         if query.from < single_to {
             if let Some((offset, batches)) = self.last(query.from..single_to, true).await? {
-                (read.batches, read.last_offset) = (batches, Some(offset));
+                read.batches = batches;
+                read.last_offset = Some(offset);
             }
             read.next_offset = single_to;
         }
-        let (mut rows, mut read_bytes, mut size) = (Vec::<Row>::new().into_iter(), 0, read.size());
+        let mut rows = Vec::<Row>::new().into_iter();
+        let mut read_bytes = 0;
+        let mut size = read.size();
         while read.next_offset < end && read_bytes < READ_BYTES_MAX && size < query.bytes_max {
             let Some(row) = rows.find(|row| row.offset >= read.next_offset) else {
                 rows = self.rows(read.next_offset..end, false).await?.into_iter();
@@ -364,7 +372,8 @@ impl KeyView<'_> {
         is_backward: bool,
     ) -> Result<Vec<Row>, FetchError> {
         let offsets = offsets.start.max(self.committed.log_start_offset)..offsets.end;
-        let (start, rows_max) = (offsets.start, if is_backward { 4 } else { ROWS_PER_SEARCH });
+        let start = offsets.start;
+        let rows_max = if is_backward { 4 } else { ROWS_PER_SEARCH };
         let search = Search { hash: self.hash, offsets, is_backward, rows_max };
         let rows = match self.index.search_recent(&search) {
             Some(rows) => rows,

@@ -43,7 +43,8 @@ impl PartitionReplica {
     }
 
     async fn find_record(&self, committed: &Committed, wanted: RecordTime) -> Result<Option<TimedRecord>, FetchError> {
-        let (start, first) = (committed.log_start_offset, self.first_after_released(committed.log_start_offset));
+        let start = committed.log_start_offset;
+        let first = self.first_after_released(committed.log_start_offset);
         let earlier = match first {
             Some(first) => Box::pin(self.record_in_archive((start, first), wanted)).await?,
             None => self.record_in_runs(committed, wanted).await?,
@@ -51,7 +52,8 @@ impl PartitionReplica {
         if earlier.is_some() && wanted != RecordTime::Greatest {
             return Ok(earlier);
         }
-        let (log, first_offset) = (self.raft.store().log(), committed.first_original());
+        let log = self.raft.store().log();
+        let first_offset = committed.first_original();
         let mut tries = 0;
         let in_originals = loop {
             let plan = || log.plan_time_lookup(wanted, first_offset, committed.end_index);
@@ -120,7 +122,8 @@ impl PartitionReplica {
     fn check_not_moved(&self, committed: &Committed, searched_to: Option<SegmentInfo>) -> Result<(), FetchError> {
         let number = |segment: SegmentInfo| segment.number;
         let is_released = self.first_after_released(committed.log_start_offset).map(number) != searched_to.map(number);
-        let (first, start) = (committed.first_original(), self.raft.store().log().start().offset);
+        let first = committed.first_original();
+        let start = self.raft.store().log().start().offset;
         if is_released || start > first && self.machine.now().compaction.copied_to() > first {
             Err(FetchError::Missing(first))
         } else {
@@ -148,7 +151,8 @@ impl PartitionReplica {
     async fn try_end_of_epoch(&self, epoch: u64) -> Result<Option<EpochEnd>, LookupError> {
         let committed = self.machine.now();
         let log = self.raft.store().log();
-        let (start, last) = (log.start(), committed.end_index.saturating_sub(1));
+        let start = log.start();
+        let last = committed.end_index.saturating_sub(1);
         let starts = log.term_starts(start.index..=last);
         let Some(current) = log.term_of(last) else { return Ok(None) };
         let answer = |end| Ok(Some(EpochEnd { current, end }));

@@ -34,7 +34,8 @@ impl PartitionReplica {
     }
 
     async fn record_end_at(&self, committed: &Committed) -> Result<u64, FetchError> {
-        let (known, stable_end) = (self.last_gap.lock().clone(), committed.stable_end());
+        let known = self.last_gap.lock().clone();
+        let stable_end = committed.stable_end();
         let mut end = stable_end;
         while end > committed.first_original() {
             let start = if known.offsets.contains(&(end - 1)) {

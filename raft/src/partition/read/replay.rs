@@ -34,7 +34,8 @@ impl PartitionReplica {
         {
             return;
         }
-        let (bytes, now) = (batches.iter().map(|batch| batch.payload.len() as u64).sum(), Instant::now());
+        let bytes = batches.iter().map(|batch| batch.payload.len() as u64).sum();
+        let now = Instant::now();
         let Some(due) = self.background().spend(BackgroundWork::Replay, bytes, now) else { return };
         let read_offsets = next_offset.saturating_sub(first.stamp.map_or(next_offset, |stamp| stamp.base_offset));
         let until_offset = self.high_watermark() + read_offsets / 2;
@@ -47,7 +48,8 @@ impl PartitionReplica {
     /// Returns the pause that a consumer's read at `offset` must wait for, if any.
     pub fn replay_pause(self: &Arc<Self>, offset: u64) -> Option<impl Future<Output = ()> + use<>> {
         let is_due = |pause: &&ReplayPause| pause.offset == offset && pause.due > Instant::now();
-        let (pause, replica) = (*self.replay_pauses.lock().iter().find(is_due)?, self.clone());
+        let pause = *self.replay_pauses.lock().iter().find(is_due)?;
+        let replica = self.clone();
         Some(async move { _ = timeout_at(pause.due.into(), replica.wait_for(pause.until_offset)).await })
     }
 }

@@ -81,7 +81,8 @@ impl PartitionReplica {
                 match (self.cold_reads.decode(search).await?, wanted) {
                     (Some(found), RecordTime::From(_)) => return Ok(Some(found)),
                     (Some(found), RecordTime::Greatest) => {
-                        (best, least_ms) = (Some(found), found.timestamp_ms.saturating_add(1));
+                        best = Some(found);
+                        least_ms = found.timestamp_ms.saturating_add(1);
                     }
                     (None, _) => {}
                 }

@@ -93,7 +93,9 @@ impl StoredBatch {
 
 /// Returns the batches of a `Survivors` entry. They share its memory.
 pub(in crate::partition) fn batches_of(frame: &Frame) -> Result<Vec<StoredBatch>, FetchError> {
-    let (index, mut payload, mut batches) = (frame.index, frame.payload.clone(), Vec::new());
+    let index = frame.index;
+    let mut payload = frame.payload.clone();
+    let mut batches = Vec::new();
     while payload.has_remaining() {
         let leader_time_ms = payload.try_get_i64_le().map_err(|error| malformed(index, &error))?;
         let header = BatchHeader::parse(&payload).map_err(|error| malformed(index, &error))?;

@@ -40,7 +40,8 @@ impl PartitionReplica {
     /// Returns the reader, and the released chunks in the current state.
     pub(in crate::partition) async fn released(&self) -> Result<(&Reader, Arc<Chunks>), FetchError> {
         let GroupId::Partition(partition) = self.raft.group_id() else { return Err(not_found("not a partition")) };
-        let (Archived { archives, cluster, reader }, (chain, log_start_offset)) = (&self.archived, self.chain());
+        let Archived { archives, cluster, reader } = &self.archived;
+        let (chain, log_start_offset) = self.chain();
         let reader =
             reader.get_or_init(|| Reader::new(archives.clone(), Owner { cluster: *cluster, partition }).into());
         Ok((reader, reader.chunks(&chain, log_start_offset).await?))
@@ -49,7 +50,8 @@ impl PartitionReplica {
     /// Returns true if an entry has left this replica's disk, and is read from the archive.
     fn is_released(&self, entry: Seek) -> bool {
         let is_released = self.machine.inspect(|committed| {
-            let (end, is_trimmed) = (committed.chain.released_end(), entry.is_before(0, committed.log_start_offset));
+            let end = committed.chain.released_end();
+            let is_trimmed = entry.is_before(0, committed.log_start_offset);
             entry.is_before(end.index, end.offset) && !is_trimmed
         });
         is_released && {
@@ -73,7 +75,8 @@ impl PartitionReplica {
     /// # Errors
     /// If the store fails.
     pub async fn released_bytes(&self) -> Result<u64, FetchError> {
-        let (start, (first_local, _)) = (self.log_start_offset(), self.tiers());
+        let start = self.log_start_offset();
+        let (first_local, _) = self.tiers();
         if first_local <= start {
             return Ok(0);
         }
@@ -135,7 +138,8 @@ impl PartitionReplica {
         }
         let priority = |times: Times| Reverse(if is_greatest { time(times) } else { 0 });
         let is_candidate = |chunk: &&StoredChunk| chunk.name.index < end_index && time(chunk.name.times) >= least_ms;
-        let (mut candidates, mut best): (Vec<_>, _) = (chunks.list.iter().filter(is_candidate).collect(), None);
+        let mut candidates: Vec<_> = chunks.list.iter().filter(is_candidate).collect();
+        let mut best = None;
         candidates.sort_by_key(|chunk| priority(chunk.name.times));
         for chunk in candidates {
             let mut blocks = if time(chunk.name.times) >= least_ms { reader.blocks(chunk).await? } else { break };
@@ -144,7 +148,8 @@ impl PartitionReplica {
                 if time(block.times()) < least_ms {
                     continue;
                 }
-                let (entries, search) = (reader.entries(&block).await?, search.clone());
+                let entries = reader.entries(&block).await?;
+                let search = search.clone();
                 match self.cold_reads.decode(move || search(&entries, least_ms)).await? {
                     Some((_, found)) if !is_greatest => return Ok(Some(found)),
                     Some((time_ms, found)) => (best, least_ms) = (Some(found), time_ms.saturating_add(1)),

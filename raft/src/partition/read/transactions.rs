@@ -43,7 +43,8 @@ impl Fetched {
     /// Leaves out markers and the batches that are `hidden`, and reports the gaps.
     fn without(mut self, hidden: impl Fn(&Frame) -> bool) -> Self {
         let Some(end) = self.frames.last().map(|last| last.next_offset) else { return self };
-        let (count, read_bytes) = (self.frames.len(), self.frames.iter().map(|frame| frame.payload.len()).sum());
+        let count = self.frames.len();
+        let read_bytes = self.frames.iter().map(|frame| frame.payload.len()).sum();
         self.frames.retain(|frame| frame.kind != FrameKind::Marker && !hidden(frame));
         if self.frames.len() < count {
             self.compacted.get_or_insert(CompactedRange { end, clean_to: 0, dropped_to: 0 });
@@ -155,7 +156,8 @@ impl PartitionReplica {
 impl Committed {
     /// Returns true if no open or aborted transaction spans an offset, so that its record is committed whichever batch has it.
     pub(in crate::partition) fn is_surely_committed(&self, offset: u64) -> bool {
-        let (pages, aborted) = (self.transactions.pages.iter(), self.transactions.aborted.iter());
+        let pages = self.transactions.pages.iter();
+        let aborted = self.transactions.aborted.iter();
         let mut spans = pages.map(|page| &page.offsets).chain(aborted.map(|aborted| &aborted.offsets));
         offset < self.stable_end() && !spans.any(|span| span.contains(&offset))
     }
@@ -169,7 +171,8 @@ impl Committed {
     /// Keeps the first batches that a reader of committed records gets without a gap, as far as that is known without
     /// reading a page.
     pub(in crate::partition) fn cut_at_hidden(&self, frames: &mut Vec<Frame>) {
-        let (mut aborted, mut end) = (AbortedRanges::default(), self.held_from().unwrap_or(u64::MAX));
+        let mut aborted = AbortedRanges::default();
+        let mut end = self.held_from().unwrap_or(u64::MAX);
         if let Some(read) = transactional_offsets(frames) {
             aborted.add(&self.transactions.aborted, &read);
             if self.transactions.pages.last().is_some_and(|page| page.offsets.end > read.start) {

@@ -35,7 +35,8 @@ impl PartitionReplica {
             *rebuilt = None;
             return Ok(true);
         }
-        let (store, committed) = (self.raft.store(), self.machine.now());
+        let store = self.raft.store();
+        let committed = self.machine.now();
         let segments = store.log().segments();
         let Some(base_index) = segments.iter().map(|segment| segment.base_index).find(|base| *base >= index) else {
             return Ok(false);
@@ -81,7 +82,9 @@ impl PartitionReplica {
         let GroupState::Partition(state) = state else {
             return Err(io::Error::other("a checkpoint is not that of a partition"));
         };
-        let (mut tracker, mut store, mut next) = (Tracker::new(state), self.raft.store().clone(), start);
+        let mut tracker = Tracker::new(state);
+        let mut store = self.raft.store().clone();
+        let mut next = start;
         let mut entries = pin!(store.entries_stream(start..end).await);
         while let Some(entry) = entries.try_next().await? {
             tracker.append(&mut codec::frame_of(&entry)).map_err(io::Error::other)?;

@@ -36,7 +36,8 @@ impl PartitionReplica {
     pub(in crate::partition) fn purge_obsolete(&self) {
         let committed = self.machine.now();
         let store = self.raft.store();
-        let (log, mut segments) = (store.log(), store.log().segments());
+        let log = store.log();
+        let mut segments = store.log().segments();
         // If all records of the active segment are trimmed, begin another one, so that it can be purged.
         let active = segments.last();
         let all_trimmed = active.is_some_and(|active| {
@@ -48,7 +49,8 @@ impl PartitionReplica {
         }
         let start = log.start().index;
         let may_start_at = committed.may_start_at();
-        let (held, released) = (self.held_start_max(), committed.chain.released_end().index);
+        let held = self.held_start_max();
+        let released = committed.chain.released_end().index;
         let indexed = self.index_hold.start_max().max(committed.log_start_offset);
         segments.retain(|segment| match segment.base_index <= released {
             true => segment.base_offset <= indexed,

@@ -52,10 +52,12 @@ impl PartitionReplica {
         if self.check_leader().is_err() {
             return Ok(None);
         }
-        let (log, time) = (self.raft.store().log(), self.clock.agreed());
+        let log = self.raft.store().log();
+        let time = self.clock.agreed();
         // Read in this order. The log is purged after the entry that allows it is applied, and appends in between can
         // only make the log look newer.
-        let (start, segments) = (log.start(), self.original_segments().await);
+        let start = log.start();
+        let segments = self.original_segments().await;
         let committed = self.machine.now();
         // After a restart or a snapshot, a new leader may not have applied the entries that replace its purged records.
         if committed.end_index.checked_sub(1).and_then(|last| log.term_of(last)) != Some(self.term()) {
@@ -107,7 +109,8 @@ impl PartitionReplica {
 
     /// Returns the first offset in these segments that a retention keeps, or `None` if their age is unknown.
     async fn first_kept(&self, retention: &Retention, segments: &[SegmentInfo], high_watermark: u64) -> Option<u64> {
-        let (log, time) = (self.raft.store().log(), self.clock.agreed());
+        let log = self.raft.store().log();
+        let time = self.clock.agreed();
         let view = LogView { segments, high_watermark, end_offset: log.end_offset(), newest_ms: log.newest_time_ms() };
         let mut known: BTreeMap<usize, Option<i64>> = BTreeMap::new();
         loop {

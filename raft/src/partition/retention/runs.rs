@@ -20,7 +20,8 @@ impl PartitionReplica {
         retention: &Retention,
         time: Option<AgreedTime>,
     ) -> u64 {
-        let (compaction, start) = (&committed.compaction, committed.log_start_offset);
+        let compaction = &committed.compaction;
+        let start = committed.log_start_offset;
         let uncopied = compaction.copied_to()..committed.high_watermark;
         let originals = segments.iter().filter(|segment| uncopied.contains(&segment.base_offset));
         let runs = compaction.runs_with_records(start).map(|run| run.bytes);

@@ -19,7 +19,8 @@ fn batches_are_read_back_in_key_order_and_survive_a_reopen() {
 fn a_flush_that_a_power_cut_tore_costs_nothing_that_was_flushed_before() {
     let directory = tempfile::tempdir().unwrap();
     let store = RocksStore::open(directory.path()).unwrap();
-    let (bound, mut bound_before) = (directory.path().join(flushed::FILE), Vec::new());
+    let bound = directory.path().join(flushed::FILE);
+    let mut bound_before = Vec::new();
     for key in [b"a", b"b"] {
         bound_before = fs::read(&bound).unwrap_or_default();
         store.write(KvBatch::default().put(key.into(), vec![7; 100])).unwrap();

@@ -51,7 +51,8 @@ pub(crate) struct Setup {
 
 impl Default for Setup {
     fn default() -> Self {
-        let (clock, changes) = (Arc::new(SystemClock), Changes::default());
+        let clock = Arc::new(SystemClock);
+        let changes = Changes::default();
         Self { segment_bytes: 1 << 20, scrub: None, eager: None, elections: Elections::Timers, clock, changes }
     }
 }
@@ -101,7 +102,8 @@ impl Recovery for Entries {
             None if entry.header.kind.has_records() => entry.header.payload_checksum.to_string(),
             None => format!("{:?}", entry.payload),
         };
-        let (id, content) = ((entry.header.index, entry.header.term), format!("{:?} {content}", entry.header.kind));
+        let id = (entry.header.index, entry.header.term);
+        let content = format!("{:?} {content}", entry.header.kind);
         assert_eq!(self.0.insert(id, content), None, "an entry twice in one log");
         Ok(())
     }
@@ -192,7 +194,8 @@ impl TestCluster {
     /// Repairs the damage known in a node's replica of the partition, as the node itself does.
     pub(crate) async fn repair_damage(&self, id: NodeId) -> RepairOutcome {
         let running = self.nodes[&id].running.as_ref().unwrap();
-        let (partition, runtime) = (running.partition.clone(), running.runtime.handle().clone());
+        let partition = running.partition.clone();
+        let runtime = running.runtime.handle().clone();
         let mend = move || partition.raft().repair_damage(&tokio::runtime::Handle::current(), &mut |_| ());
         runtime.spawn_blocking(mend).await.unwrap()
     }
@@ -236,7 +239,8 @@ impl TestCluster {
             let known = records.get(replica_of(group, id)).unwrap();
             known.unwrap_or_else(|| record_of(group, id, self.setup.segment_bytes))
         };
-        let (partition, metadata) = (record(PARTITION), record(GroupId::Metadata));
+        let partition = record(PARTITION);
+        let metadata = record(GroupId::Metadata);
         let engine = environment.engine.clone();
         let open = async move {
             let partition = PartitionReplica::open(&environment, &partition).await?;
@@ -386,7 +390,8 @@ impl TestCluster {
     pub(crate) fn describe(&self) -> String {
         let one = |id: NodeId| {
             let partition = self.partition(id);
-            let (status, high_watermark) = (partition.raft().status(), partition.high_watermark());
+            let status = partition.raft().status();
+            let high_watermark = partition.high_watermark();
             format!("node {id}: {status:?}, high watermark {high_watermark}, log {:?}\n", self.log(PARTITION, id))
         };
         self.running().into_iter().map(one).collect()
@@ -459,7 +464,8 @@ fn keys_understood() -> KeyedBatches {
     let mut state = MetadataState::default();
     let address = Address::parse("localhost:1").unwrap();
     let place = NodePlace { client_address: address.clone(), peer_address: address, rack: None };
-    let (node, metadata_replica) = (NodeId(1), ReplicaId(1));
+    let node = NodeId(1);
+    let metadata_replica = ReplicaId(1);
     state.apply(&MetadataCommand::RegisterNode { node, metadata_replica, place, levels: LEVELS }, 1);
     assert_eq!(state.keyed_batches().unwrap_err().level, LEVELS.min, "a cluster begins at the lowest level");
     state.apply(&MetadataCommand::RaiseLevel { level: LEVELS.max }, 2);

@@ -156,7 +156,9 @@ impl PeerTransport for Port {
             };
             let (requests, mut outgoing) = mpsc::channel::<Vec<Bytes>>(MESSAGES_MAX);
             let (incoming, answers) = queue(ANSWERS_MAX);
-            let (net, here, there) = (self.net.clone(), self.node, route.node);
+            let net = self.net.clone();
+            let here = self.node;
+            let there = route.node;
             let mut breaks = self.net.breaks.subscribe();
             tokio::spawn(async move {
                 let send = async {

@@ -73,12 +73,16 @@ impl Runner {
             "elect" => self.elect(words).await,
             "append" => {
                 let condition = words.get(5).map(|offset| offset.parse().unwrap());
-                let (producer, sequence, count) = (producer(words[1]), number(2) as i32, number(3) as i32);
+                let producer = producer(words[1]);
+                let sequence = number(2) as i32;
+                let count = number(3) as i32;
                 let ticket = self.cluster.append(self.node(words[0]), producer, sequence, count, condition).await;
                 finish(ticket).await
             }
             "start" => {
-                let (producer, sequence, count) = (producer(words[2]), number(3) as i32, number(4) as i32);
+                let producer = producer(words[2]);
+                let sequence = number(3) as i32;
+                let count = number(4) as i32;
                 let ticket = self.cluster.append(self.node(words[1]), producer, sequence, count, None).await;
                 self.started.insert(words[0].to_owned(), ticket);
                 String::new()
@@ -204,7 +208,8 @@ impl Runner {
                 format!("voters {}, learners {}{joint}\n", names(&members.voters), names(&members.learners))
             }
             "transfer" => {
-                let (mut leader, to) = (self.node(words[0]), self.node(words[1]));
+                let mut leader = self.node(words[0]);
+                let to = self.node(words[1]);
                 // A replica that is not ready refuses the transfer, and then any other may be elected.
                 while leader != to {
                     self.cluster.partition(leader).raft().hand_over_to(replica_of(PARTITION, to)).await;

@@ -38,7 +38,9 @@ impl ClientFirst {
     pub fn read(message: &[u8], binding: Option<&[u8]>) -> Result<Self, ScramError> {
         let message = text(message)?;
         let mut parts = message.splitn(3, ',');
-        let (flag, identity, bare) = (parts.next(), parts.next(), parts.next());
+        let flag = parts.next();
+        let identity = parts.next();
+        let bare = parts.next();
         let (Some(flag), Some(identity), Some(bare)) = (flag, identity, bare) else {
             return Err(ScramError::Malformed("the first message has too few parts"));
         };

@@ -73,7 +73,8 @@ fn both_sides_agree_on_every_name_and_secret_with_and_without_tls() {
             (0..size).map(|_| char::from(characters[random.random_range(0..characters.len())])).collect()
         };
         let printable: Vec<u8> = (b' '..=b'~').collect();
-        let (name, chosen) = (text(b"ab/=,-.23CD"), text(&printable));
+        let name = text(b"ab/=,-.23CD");
+        let chosen = text(&printable);
         let hash = HASHES[round % 2];
         let exported = [round as u8; 32];
         let binding = (round % 3 == 0).then_some(&exported[..]);
@@ -99,7 +100,8 @@ fn a_wrong_secret_and_an_unknown_name_are_refused_alike() {
 #[test]
 fn a_name_that_nobody_has_looks_as_one_that_somebody_has() {
     for hash in HASHES {
-        let (real, made_up) = (verifier(hash, "x", 4_096), decoy(hash, b"key", "anna"));
+        let real = verifier(hash, "x", 4_096);
+        let made_up = decoy(hash, b"key", "anna");
         let sizes = |of: &Verifier| (of.salt.len(), of.stored_key.len(), of.server_key.len());
         assert_eq!(sizes(&real), sizes(&made_up));
         assert!(decoy(hash, b"key", "anna") == made_up, "another salt each time would tell");
@@ -125,7 +127,8 @@ fn a_secret_that_is_sent_as_it_is_is_checked_with_the_same_verifier() {
 
 #[test]
 fn a_secret_that_was_hashed_elsewhere_has_the_same_verifier() {
-    let (salt, rounds) = (b"salt of 16 bytes", std::num::NonZeroU32::new(4_096).unwrap());
+    let salt = b"salt of 16 bytes";
+    let rounds = std::num::NonZeroU32::new(4_096).unwrap();
     for (hash, algorithm, size) in
         [(HASHES[0], pbkdf2::PBKDF2_HMAC_SHA256, 32), (HASHES[1], pbkdf2::PBKDF2_HMAC_SHA512, 64)]
     {
@@ -137,10 +140,12 @@ fn a_secret_that_was_hashed_elsewhere_has_the_same_verifier() {
 
 #[test]
 fn a_proof_for_an_earlier_challenge_is_refused() {
-    let (hash, kept) = (ScramHash::Sha256, verifier(ScramHash::Sha256, "right", 4_096));
+    let hash = ScramHash::Sha256;
+    let kept = verifier(ScramHash::Sha256, "right", 4_096);
     let client = ScramClient::new(hash, "anna", secret("right"), None);
     let first = || ClientFirst::read(client.first().as_bytes(), None).unwrap();
-    let ((earlier, _), (_, waiting)) = (first().challenge(kept.clone()), first().challenge(kept.clone()));
+    let (earlier, _) = first().challenge(kept.clone());
+    let (_, waiting) = first().challenge(kept.clone());
     let (proof, _) = client.prove(earlier.as_bytes()).unwrap();
     assert!(matches!(waiting.check(proof.as_bytes()), Err(ScramError::Malformed(_))));
 }

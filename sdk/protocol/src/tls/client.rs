@@ -116,7 +116,8 @@ impl TlsClient {
     }
 
     async fn config(&self, versions: Versions) -> Result<Arc<ClientConfig>, TlsError> {
-        let (tls, own) = (self.tls.clone(), self.own.clone());
+        let tls = self.tls.clone();
+        let own = self.own.clone();
         // Reread the files, so that a renewed CA or certificate needs no restart.
         let read = move || Ok((authorities(&tls)?, own.as_ref().map(OwnFiles::read).transpose()?));
         let read = tokio::task::spawn_blocking(read).await;
@@ -181,7 +182,8 @@ impl OwnFiles {
     fn read(&self) -> Result<NodeCertificate, TlsError> {
         let failed = |path: &Path, why: String| TlsError::OwnCertificate { path: path.to_owned(), why };
         let read = |path: &Path| std::fs::read(path).map_err(|error| failed(path, error.to_string()));
-        let (certificate, key) = (read(&self.certificate)?, read(&self.key)?);
+        let certificate = read(&self.certificate)?;
+        let key = read(&self.key)?;
         NodeCertificate::from_pem(&certificate, &key).map_err(|problem| {
             let is_of_certificate = problem == CertificateProblem::Unmatched
                 || client_key(&certificate).is_err_and(|alone| alone == problem);

@@ -52,9 +52,11 @@ mod tests {
     #[tokio::test]
     async fn other_tasks_wait_for_a_few_handshakes_and_not_for_all() {
         const HANDSHAKES: usize = 1_000;
-        let (turns, done) = (Arc::new(HandshakeLimiter::of(8)), Arc::new(AtomicUsize::new(0)));
+        let turns = Arc::new(HandshakeLimiter::of(8));
+        let done = Arc::new(AtomicUsize::new(0));
         for _ in 0..HANDSHAKES {
-            let (turns, done) = (turns.clone(), done.clone());
+            let turns = turns.clone();
+            let done = done.clone();
             tokio::spawn(async move { turns.work(|| done.fetch_add(1, Relaxed)).await.unwrap() });
         }
         // This task is one of the others.

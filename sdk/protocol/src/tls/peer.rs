@@ -57,8 +57,8 @@ impl PeerTls {
     pub fn new(certificate: &NodeCertificate) -> Result<Self, TlsError> {
         let failed = |error: Error| TlsError::Other(error.to_string());
         let own_key = key_of(certificate.chain().next().unwrap_or_default()).map_err(failed)?;
-        let (shown, any_key) =
-            (Arc::new(SingleCertAndKey::from(certificate.key())), Arc::new(PolicyVerifier::by(AnyKey)));
+        let shown = Arc::new(SingleCertAndKey::from(certificate.key()));
+        let any_key = Arc::new(PolicyVerifier::by(AnyKey));
         let client = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]);
         let client = client.map_err(failed)?.dangerous().with_custom_certificate_verifier(any_key.clone());
         let mut client = client.with_client_cert_resolver(shown.clone());
@@ -193,12 +193,14 @@ mod tests {
 
     #[tokio::test]
     async fn both_sides_prove_their_keys_and_have_the_same_bytes_in_each_connection_others() {
-        let (one, other) = (node(), node());
+        let one = node();
+        let other = node();
         let mut bindings = Vec::new();
         for _ in 0..2 {
             let (near, far) = duplex(4 << 10);
             let (near, far) = tokio::join!(one.connect(near), other.accept(far));
-            let ((mut near, ours), (mut far, theirs)) = (near.unwrap(), far.unwrap());
+            let (mut near, ours) = near.unwrap();
+            let (mut far, theirs) = far.unwrap();
             assert_eq!((ours.peer_key, theirs.peer_key), (other.own_key(), one.own_key()));
             assert_eq!(ours.binding, theirs.binding);
             bindings.push(ours.binding);

@@ -74,7 +74,8 @@ impl TlsServer {
         let ticketer = Ticketer::new().map_err(failed)?;
         let protocols: Vec<_> = protocols.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
         let config = |for_rare| {
-            let (certificate, ticketer) = (certificate.clone(), ticketer.clone());
+            let certificate = certificate.clone();
+            let ticketer = ticketer.clone();
             config(for_rare, CertificateRequest::Any, certificate, ticketer, protocols.clone()).map_err(failed)
         };
         let anonymous_tickets = Ticketer::new().map_err(failed)?;
@@ -137,6 +138,7 @@ fn config(
     let mut config = builder.with_cert_resolver(certificate);
     // Without it, two connections of TLS 1.2 could be made to have the same binding (RFC 7627).
     config.require_ems = true;
-    (config.ticketer, config.alpn_protocols) = (ticketer, protocols);
+    config.ticketer = ticketer;
+    config.alpn_protocols = protocols;
     Ok(Arc::new(config))
 }

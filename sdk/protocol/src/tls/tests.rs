@@ -76,12 +76,13 @@ async fn outcome(tls: Tls, shown: Option<NodeCertificate>) -> Result<(), TlsErro
 #[tokio::test]
 async fn both_ends_have_the_same_binding_and_another_one_in_each_connection() {
     let authority = Authority::new("ours");
-    let (client, server) =
-        (TlsClient::new(Tls::pinned(authority.fingerprint())), server(Some(authority.sign(&[NODE_NAME]))));
+    let client = TlsClient::new(Tls::pinned(authority.fingerprint()));
+    let server = server(Some(authority.sign(&[NODE_NAME])));
     let mut bindings = Vec::new();
     for kind in [HandshakeKind::Full, HandshakeKind::Resumed] {
         let (near, far) = shake_hands(&client, &server).await;
-        let ((mut near, ours), (mut far, theirs)) = (near.unwrap(), far.unwrap());
+        let (mut near, ours) = near.unwrap();
+        let (mut far, theirs) = far.unwrap();
         assert_eq!(ours, theirs);
         assert_eq!(near.get_ref().1.handshake_kind(), Some(kind));
         far.write_all(b"hello").await.unwrap();
@@ -96,13 +97,16 @@ async fn both_ends_have_the_same_binding_and_another_one_in_each_connection() {
 
 #[tokio::test]
 async fn a_client_is_known_by_the_key_of_its_certificate_and_by_who_has_signed_it() {
-    let (ours, theirs, others) = (Authority::new("ours"), Authority::new("theirs"), Authority::new("others"));
+    let ours = Authority::new("ours");
+    let theirs = Authority::new("theirs");
+    let others = Authority::new("others");
     let directory = tempfile::tempdir().unwrap();
-    let (certificate, key) = (directory.path().join("anna.pem"), directory.path().join("anna.key"));
+    let certificate = directory.path().join("anna.pem");
+    let key = directory.path().join("anna.key");
     let mut keys = Vec::new();
     let tls = || Tls::pinned(ours.fingerprint());
-    let (client, server) =
-        (TlsClient::new(tls()).showing(certificate.clone(), key.clone()), server(Some(ours.sign(&[NODE_NAME]))));
+    let client = TlsClient::new(tls()).showing(certificate.clone(), key.clone());
+    let server = server(Some(ours.sign(&[NODE_NAME])));
     // A renewed certificate is shown without a restart, and a session that is resumed knows its client.
     for is_renewed in [true, false, true] {
         if is_renewed {
@@ -113,7 +117,8 @@ async fn a_client_is_known_by_the_key_of_its_certificate_and_by_who_has_signed_i
             std::fs::write(&key, pem::encode(&pem::Pem::new("PRIVATE KEY", new.serialize_der()))).unwrap();
         }
         let (near, far) = shake_hands(&client, &server).await;
-        let (mut near, (mut far, _)) = (near.unwrap().0, far.unwrap());
+        let mut near = near.unwrap().0;
+        let (mut far, _) = far.unwrap();
         let shown = ClientCertificate::of(&far).unwrap();
         assert_eq!(shown.key(), client_key(&std::fs::read(&certificate).unwrap()).unwrap());
         keys.push(shown.key());
@@ -136,9 +141,11 @@ async fn a_client_is_known_by_the_key_of_its_certificate_and_by_who_has_signed_i
     let signed_by = CertificateRequest::SignedBy(ClientAuthorities::from_pem(pem(&theirs).as_bytes()).unwrap());
     assert_eq!(client_certificate::AnyClient::new(signed_by.clone()).root_hint_subjects().len(), 1);
     for (request, is_shown) in [(CertificateRequest::None, false), (signed_by, true)] {
-        let ((near, far), address) = (duplex(4 << 10), address());
+        let (near, far) = duplex(4 << 10);
+        let address = address();
         let (near, far) = tokio::join!(client.connect(&address, near), server.accept_with(far, request));
-        let (mut near, mut far) = (near.unwrap().0, far.unwrap().0);
+        let mut near = near.unwrap().0;
+        let mut far = far.unwrap().0;
         assert_eq!(ClientCertificate::of(&far).is_some(), is_shown);
         far.write_all(b"hello").await.unwrap();
         far.flush().await.unwrap();
@@ -179,7 +186,8 @@ async fn nodes_take_a_slow_exchange_of_keys_only_if_a_client_knows_no_other() {
 
 #[tokio::test]
 async fn a_pinned_authority_of_a_cluster_is_enough_and_one_of_many_servers_is_not() {
-    let (ours, company) = (Authority::new("ours"), Authority::new("company"));
+    let ours = Authority::new("ours");
+    let company = Authority::new("company");
     let pinned = Tls::pinned(ours.fingerprint());
     assert_eq!(outcome(pinned.clone(), Some(ours.sign(&["elsewhere", NODE_NAME]))).await, Ok(()));
     let refused = outcome(pinned, Some(company.sign(&["node1.example", NODE_NAME]))).await.unwrap_err();
@@ -199,10 +207,12 @@ async fn a_pinned_certificate_of_a_node_is_accepted_whatever_it_says() {
 
 #[tokio::test]
 async fn a_file_of_authorities_is_reread_for_each_connection() {
-    let (old, new) = (Authority::new("old"), Authority::new("new"));
+    let old = Authority::new("old");
+    let new = Authority::new("new");
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("ca.pem");
-    let (client, server) = (TlsClient::new(Tls::ca_file(&path)), server(Some(new.sign(&["node1.example"]))));
+    let client = TlsClient::new(Tls::ca_file(&path));
+    let server = server(Some(new.sign(&["node1.example"])));
     let missing = shake_hands(&client, &server).await.0.map(|_| ()).unwrap_err();
     assert!(matches!(missing, TlsError::CaFile { .. }), "{missing}");
     std::fs::write(&path, pem(&old)).unwrap();
@@ -217,8 +227,8 @@ async fn a_file_of_authorities_is_reread_for_each_connection() {
 
 #[tokio::test]
 async fn the_certificate_of_an_authority_is_refused_for_a_node_with_the_way_out() {
-    let (mut params, key) =
-        (CertificateParams::new(vec!["node1.example".to_owned()]).unwrap(), KeyPair::generate().unwrap());
+    let mut params = CertificateParams::new(vec!["node1.example".to_owned()]).unwrap();
+    let key = KeyPair::generate().unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let certificate = params.self_signed(&key).unwrap().der().to_vec();
     let file = tempfile::NamedTempFile::new().unwrap();
@@ -239,7 +249,8 @@ async fn clients_are_told_that_a_node_has_no_certificate_yet_or_does_not_know_tl
     let (near, mut far) = duplex(4 << 10);
     // Behave like an older node: read sixteen bytes and close the connection.
     let older = async move { far.read_exact(&mut [0; 16]).await.map(|_| drop(far)) };
-    let (client, address) = (TlsClient::new(tls), address());
+    let client = TlsClient::new(tls);
+    let address = address();
     let (refused, _) = tokio::join!(client.connect(&address, near), older);
     assert_eq!(refused.map(|_| ()), Err(TlsError::NotTls));
 }
@@ -295,7 +306,8 @@ fn a_file_in_another_format_is_named_with_the_command_that_converts_it() {
 
 #[test]
 fn a_pair_of_files_is_refused_unless_it_belongs_together() {
-    let (one, other) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+    let one = KeyPair::generate().unwrap();
+    let other = KeyPair::generate().unwrap();
     let certificate = CertificateParams::new(vec!["node1".to_owned()]).unwrap().self_signed(&one).unwrap();
     let certificate = pem::encode(&pem::Pem::new("CERTIFICATE", certificate.der().to_vec()));
     let key = |key: &KeyPair| pem::encode(&pem::Pem::new("PRIVATE KEY", key.serialize_der()));

@@ -38,7 +38,8 @@ pub(super) struct InboundMessage {
 
 impl fmt::Debug for InboundMessage {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (waits, is_claimed) = (self.claiming.is_some(), self.claim.is_some());
+        let waits = self.claiming.is_some();
+        let is_claimed = self.claim.is_some();
         formatter.debug_struct("Arriving").field("waits", &waits).field("is_claimed", &is_claimed).finish()
     }
 }

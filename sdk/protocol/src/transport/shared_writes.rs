@@ -66,7 +66,8 @@ impl AsyncWrite for Counted {
 async fn small_appends_and_their_answers_share_writes() {
     let test = async {
         let (client, node) = duplex(1 << 22);
-        let (requests, answers) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+        let requests = Arc::new(AtomicUsize::new(0));
+        let answers = Arc::new(AtomicUsize::new(0));
         let client = MessageTransport::new(Counted(client, requests.clone()), 1 << 20);
         let client = QuorateApiClient::new(tarpc::client::Config::default(), client).spawn();
         let node = MessageTransport::<_, Up, Down>::new(Counted(node, answers.clone()), 1 << 20);
@@ -90,7 +91,8 @@ async fn small_appends_and_their_answers_share_writes() {
         for answer in join_all(calls).await {
             assert_eq!(answer.unwrap().unwrap().unwrap_err().code, ErrorCode::Overloaded);
         }
-        let (requests, answers) = (requests.load(SeqCst), answers.load(SeqCst));
+        let requests = requests.load(SeqCst);
+        let answers = answers.load(SeqCst);
         println!("{CALLS} appends took {requests} writes, their answers {answers}");
         assert!(requests <= 12 && answers <= 12, "{requests} writes for requests, {answers} for answers");
     };

@@ -57,7 +57,8 @@ impl GroupConsumer {
             };
             shared.changed.notify_one();
             // If this future is dropped midway, the next call tries again.
-            (self.followed, self.retry_at) = (Some((member, assignment.epoch)), Some(Instant::now()));
+            self.followed = Some((member, assignment.epoch));
+            self.retry_at = Some(Instant::now());
             let before = self.engine.partitions().count();
             let taken_up = self.take_up(added, &names).await;
             self.took_up |= self.engine.partitions().count() > before;
@@ -85,7 +86,9 @@ impl GroupConsumer {
         self.processed.clear();
         self.topics.clear();
         self.settings.binding.iter_mut().for_each(Binding::note_lost);
-        (self.followed, self.retry_at, self.took_up) = (None, None, false);
+        self.followed = None;
+        self.retry_at = None;
+        self.took_up = false;
         self.tell(RebalanceEvent::Lost(lost));
     }
 
@@ -132,7 +135,9 @@ impl GroupConsumer {
         }
         let committed = shared.client.committed(&shared.group, Some(added.iter().copied().collect())).await?;
         let committed: BTreeMap<PartitionId, u64> = committed.into_iter().map(|(id, at)| (id, at.offset)).collect();
-        let (from, fetch, client) = (self.settings.from, self.engine.settings(), &shared.client);
+        let from = self.settings.from;
+        let fetch = self.engine.settings();
+        let client = &shared.client;
         let at_first = from == Position::First;
         let starts: Vec<(PartitionId, Result<Start, Error>)> = stream::iter(added.iter().copied())
             .map(|id| {
@@ -165,7 +170,8 @@ impl GroupConsumer {
         if !begun.is_empty() {
             self.send_commit(&begun).await?;
         }
-        let (mut taken, mut failure) = (Vec::new(), None);
+        let mut taken = Vec::new();
+        let mut failure = None;
         for (partition, start) in starts {
             match (start, names.get(&partition)) {
                 (Ok(start), Some(name)) => {
@@ -185,7 +191,8 @@ impl GroupConsumer {
 
 fn names(assignment: &Assignment) -> BTreeMap<PartitionId, Arc<TopicName>> {
     let of_topic = |assigned: &quorate_protocol::AssignedTopic| {
-        let (topic, name) = (assigned.topic, Arc::new(assigned.name.clone()));
+        let topic = assigned.topic;
+        let name = Arc::new(assigned.name.clone());
         let named = |index: &u32| (PartitionId { topic, index: *index }, Arc::clone(&name));
         assigned.partitions.iter().map(named).collect::<Vec<_>>()
     };

@@ -72,7 +72,9 @@ impl GroupConsumer {
         };
         let rewound = Binding::new(binding.aborts.clone());
         if binding.progress != Progress::None {
-            let (shared, partitions, from) = (Arc::clone(self.shared()), self.assignment(), self.settings.from);
+            let shared = Arc::clone(self.shared());
+            let partitions = self.assignment();
+            let from = self.settings.from;
             let committed = shared.client.committed(&shared.group, Some(partitions.clone())).await?;
             let committed: BTreeMap<_, _> = committed.into_iter().map(|(id, at)| (id, at.offset)).collect();
             for id in partitions {
@@ -128,7 +130,8 @@ impl GroupConsumer {
         offsets: Vec<(PartitionId, u64)>,
     ) -> Result<(), Error> {
         let shared = Arc::clone(self.shared());
-        let (client, group) = (&shared.client, shared.group.clone());
+        let client = &shared.client;
+        let group = shared.group.clone();
         let Some((member, member_epoch)) = self.followed else { return Err(no_member(&group)) };
         let coordinator = PartitionId { topic: client.coordinators().await?, index: coordinator_of(&group) };
         let call = client.call(format!("commit offsets for consumer group {group}")).about(Box::default());

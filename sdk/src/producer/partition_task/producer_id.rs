@@ -39,7 +39,8 @@ impl PartitionTask {
                 true
             }
             Err(error) => {
-                let (reason, node) = (error.to_string(), error.node());
+                let reason = error.to_string();
+                let node = error.node();
                 let failure = match error.code() {
                     Some(code) => CallFailure::Refused(ApiError::new(code, reason)),
                     None => CallFailure::Unreachable(reason),

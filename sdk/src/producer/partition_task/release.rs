@@ -28,7 +28,8 @@ impl PartitionTask {
         if self.window.has_strays() || self.shared.transaction.is_some() {
             return;
         }
-        let (topic, partition) = (self.shared.topic, self.partition);
+        let topic = self.shared.topic;
+        let partition = self.partition;
         let request = ReleaseRequest { topic, partition, producer, producer_epoch: 0, next_sequence };
         let released = connection.call(Instant::now() + RELEASE_TIMEOUT, |api, context| async move {
             if api.version < SINCE { Ok(Ok(())) } else { api.release_producer(context, request).await }

@@ -72,7 +72,8 @@ impl Pipe {
     }
 
     fn clear(&mut self) {
-        (self.chunks, self.size) = (VecDeque::new(), 0);
+        self.chunks = VecDeque::new();
+        self.size = 0;
     }
 
     /// Returns the arrival time of bytes that are sent now.
@@ -96,13 +97,15 @@ impl State {
     }
 
     fn close(&mut self, side: usize) {
-        (self.pipes[side].is_finished, self.pipes[side].is_closed) = (true, true);
+        self.pipes[side].is_finished = true;
+        self.pipes[side].is_closed = true;
         self.pipes[1 - side].clear();
         self.wake_all();
     }
 
     fn write(&mut self, side: usize, slices: &[IoSlice<'_>], waker: &Waker) -> Poll<io::Result<usize>> {
-        let (is_unread, is_close_known) = (self.pipes[1 - side].is_closed, !self.pipes[1 - side].is_blocked());
+        let is_unread = self.pipes[1 - side].is_closed;
+        let is_close_known = !self.pipes[1 - side].is_blocked();
         let pipe = &mut self.pipes[side];
         if self.is_reset || pipe.is_finished || (is_unread && is_close_known) {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
@@ -149,7 +152,9 @@ impl State {
         if self.is_reset || self.pipes[side].is_closed {
             return Ok(Err(io::ErrorKind::ConnectionReset.into()));
         }
-        let (pipe, before, mut next) = (&mut self.pipes[1 - side], buffer.remaining(), None);
+        let pipe = &mut self.pipes[1 - side];
+        let before = buffer.remaining();
+        let mut next = None;
         while !pipe.is_blocked()
             && buffer.remaining() > 0
             && let Some((arrival, bytes)) = pipe.chunks.front_mut()
@@ -187,7 +192,8 @@ fn corrupt(bytes: &mut [u8], once_in: u32, random: &mut SplitMix64) {
 
 impl Connection {
     pub(super) fn new(link: Link, rules: [Rule; 2], seed: u64) -> Self {
-        let (pipes, random) = (rules.map(|rule| Pipe { rule, ..Pipe::default() }), SplitMix64::new(seed));
+        let pipes = rules.map(|rule| Pipe { rule, ..Pipe::default() });
+        let random = SplitMix64::new(seed);
         Self {
             link,
             state: Mutex::new(State { pipes, is_reset: false, has_checksums: None, random, ready: Vec::new() }),

@@ -74,7 +74,8 @@ impl SimulatedCluster {
 
     /// Injects a fault, and heals it at `end`.
     async fn inject(&mut self, step: Step, end: impl Future<Output = ()>) -> Result<(), TestingError> {
-        let (links, count) = (self.cluster.links.clone(), self.cluster.nodes.len() as u64);
+        let links = self.cluster.links.clone();
+        let count = self.cluster.nodes.len() as u64;
         let (Fault::PowerCut(target, _)
         | Fault::Stop(target)
         | Fault::Pause(target)

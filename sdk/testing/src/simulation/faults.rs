@@ -49,7 +49,9 @@ pub(super) struct Step {
 
 /// Returns faults that all begin within `within`.
 pub(super) fn plan(seed: u64, nodes: u16, within: Duration) -> Vec<Step> {
-    let (mut random, mut steps, mut elapsed) = (SplitMix64::new(seed), Vec::new(), Duration::ZERO);
+    let mut random = SplitMix64::new(seed);
+    let mut steps = Vec::new();
+    let mut elapsed = Duration::ZERO;
     for number in 1.. {
         let gap = Duration::from_millis(random.below(GAP_MS_MAX));
         let duration = Duration::from_millis(DURATION_MS_MIN + random.below(DURATION_MS_MAX - DURATION_MS_MIN));

@@ -6,9 +6,11 @@ const RUNS_MAX: usize = 200;
 /// Returns a subset of `faults` for which `fails` holds, by delta debugging (Zeller and Hildebrandt, 2002). It must
 /// hold for all of them. Unless the search reaches its limit of runs, removing any one more fault makes the run pass.
 pub fn minimize<T: Clone>(mut faults: Vec<T>, mut fails: impl FnMut(&[T]) -> bool) -> Vec<T> {
-    let (mut size, mut runs) = (faults.len(), 0);
+    let mut size = faults.len();
+    let mut runs = 0;
     while size > 0 && !faults.is_empty() {
-        let (mut start, before) = (0, faults.len());
+        let mut start = 0;
+        let before = faults.len();
         while start < faults.len() && runs < RUNS_MAX {
             let rest = [&faults[..start], &faults[(start + size).min(faults.len())..]].concat();
             runs += 1;

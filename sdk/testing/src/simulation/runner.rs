@@ -82,7 +82,8 @@ impl Simulation {
     /// The first failure, or the reason why the simulation cannot run.
     pub fn run(self, test: impl AsyncFnOnce(&mut SimulatedCluster) -> TestResult) -> Result<(), Failure> {
         self.check().map_err(Failure::unusable)?;
-        let (seed, faults) = (numbers(SEED)?, numbers(FAULTS)?);
+        let seed = numbers(SEED)?;
+        let faults = numbers(FAULTS)?;
         match (seed.as_deref(), faults) {
             (Some(&[seed]), Some(faults)) if env::var_os(CHILD).is_some() => self.run_here(seed, &faults, test),
             (Some(&[seed]), faults) => {
@@ -160,7 +161,8 @@ impl Simulation {
     fn failure(&self, seed: u64, faults: &[u64], finished: Finished) -> Failure {
         let steps = self.plan(seed).into_iter().filter(|step| faults.contains(&step.number));
         let replay = format!("{SEED}={seed} {FAULTS}={}", list(faults));
-        let (Finished { output, trace, .. }, faults) = (finished, steps.map(|step| step.to_string()).collect());
+        let Finished { output, trace, .. } = finished;
+        let faults = steps.map(|step| step.to_string()).collect();
         Failure { seed: Some(seed), faults, output, trace, replay }
     }
 

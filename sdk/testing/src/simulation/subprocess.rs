@@ -52,7 +52,8 @@ pub fn run_scheduled(command: &mut Command, seed: u64, simulated_max: Duration) 
         thread::sleep(POLL_INTERVAL);
     }
     child.kill()?;
-    let (status, mut bytes) = (child.wait()?, Vec::new());
+    let status = child.wait()?;
+    let mut bytes = Vec::new();
     let is_truncated = log.seek(SeekFrom::Start(log.metadata()?.len().saturating_sub(OUTPUT_BYTES_MAX)))? > 0;
     log.take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes)?;
     let output = String::from_utf8_lossy(&bytes);

@@ -86,7 +86,8 @@ async fn a_group_commits_the_end_offset_behind_a_final_gap() {
     assert_eq!(compact(&client).await, [(0, price(1, 1))]);
     let group = Name::parse("billing").unwrap();
     let builder = client.group_consumer(&group, [prices()]).commit_mode(CommitMode::AfterProcessing);
-    let (mut member, mut offsets) = (builder.build().await.unwrap(), Vec::new());
+    let mut member = builder.build().await.unwrap();
+    let mut offsets = Vec::new();
     let consume = async {
         while !client.group(&group).await.unwrap().committed.iter().any(|(_, committed)| committed.offset == 3) {
             offsets.extend(member.poll(Duration::from_millis(100)).await.unwrap().iter().map(|record| record.offset));
@@ -105,7 +106,8 @@ async fn a_table_that_keeps_up_never_reloads_and_a_slow_one_does() {
     let (mut cluster, client) = start(3).await;
     write(&client, Compression::Lz4, (0..60).map(|number| price(number % 30, number))).await;
     compact(&client).await;
-    let (fast, slow) = (client.table(&prices()).await.unwrap(), client.table(&prices()).await.unwrap());
+    let fast = client.table(&prices()).await.unwrap();
+    let slow = client.table(&prices()).await.unwrap();
     assert_has(&slow, (30..60).map(|number| price(number % 30, number))).await;
     let changes = slow.changes();
     slow.pause();

@@ -31,7 +31,8 @@ fn word(record: &quorate::ConsumedRecord) -> String {
 }
 
 async fn read(consumer: &mut Consumer, count: usize) -> Vec<String> {
-    let (began, mut read) = (Instant::now(), Vec::new());
+    let began = Instant::now();
+    let mut read = Vec::new();
     while read.len() < count {
         assert!(began.elapsed() < WITHIN, "only {read:?} came");
         // Try again while there is no leader.
@@ -42,7 +43,8 @@ async fn read(consumer: &mut Consumer, count: usize) -> Vec<String> {
 }
 
 async fn read_as_member(member: &mut GroupConsumer, count: usize) -> Vec<String> {
-    let (began, mut read) = (Instant::now(), Vec::new());
+    let began = Instant::now();
+    let mut read = Vec::new();
     while read.len() < count {
         assert!(began.elapsed() < WITHIN, "only {read:?} came");
         let polled = member.poll(WAIT).await.or_else(|e| if e.is_retryable() { Ok(Vec::new()) } else { Err(e) });

@@ -28,7 +28,8 @@ const DEPTH_MAX: usize = 32;
 impl Field {
     /// Parses the field at the start of the text, and also returns the rest.
     pub(super) fn parse(text: &str) -> Result<(Self, &str), String> {
-        let (mut names, mut rest) = (Vec::new(), text);
+        let mut names = Vec::new();
+        let mut rest = text;
         loop {
             let (name, after) = match rest.trim_start().chars().next().filter(|first| "\"'".contains(*first)) {
                 Some(quote) => rest.trim_start()[1..].split_once(quote).ok_or("a quote is not closed")?,

@@ -47,7 +47,8 @@ pub fn quote_json_value(line: Bytes) -> Bytes {
     let Some(value) = find(Some(&line), &["value"]).ok().flatten().filter(|value| is_embeddable(value)) else {
         return line;
     };
-    let (start, quoted) = (value.as_ptr().addr() - line.as_ptr().addr(), serde_json::Value::from(value).to_string());
+    let start = value.as_ptr().addr() - line.as_ptr().addr();
+    let quoted = serde_json::Value::from(value).to_string();
     [&line[..start], quoted.as_bytes(), &line[start + value.len()..]].concat().into()
 }
 
@@ -70,7 +71,8 @@ impl<'de> Visitor<'de> for Member<'_> {
     }
 
     fn visit_seq<S: SeqAccess<'de>>(self, mut array: S) -> Result<Self::Value, S::Error> {
-        let (mut found, mut skipped) = (None, self.0.parse::<usize>().ok());
+        let mut found = None;
+        let mut skipped = self.0.parse::<usize>().ok();
         while let Some(element) = array.next_element()? {
             found = (skipped == Some(0)).then_some(element).or(found);
             skipped = skipped.and_then(|count| count.checked_sub(1));

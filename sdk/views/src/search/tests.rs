@@ -14,8 +14,9 @@ fn record() -> Record {
 }
 
 fn written(layout: &RecordLayout, record: &Record) -> [String; 2] {
-    let (view, mut json, mut csv) =
-        (RecordView { topic: "t", partition: 1, offset: 2, record }, Vec::new(), layout.csv_header().into_bytes());
+    let view = RecordView { topic: "t", partition: 1, offset: 2, record };
+    let mut json = Vec::new();
+    let mut csv = layout.csv_header().into_bytes();
     layout.write_json(&view, &mut json).unwrap();
     layout.write_csv(&view, &mut csv).unwrap();
     [json, csv].map(|text| String::from_utf8(text).unwrap())

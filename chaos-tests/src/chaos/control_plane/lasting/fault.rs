@@ -101,7 +101,8 @@ impl LastingFault {
 
 impl Operator<'_> {
     pub(super) fn inject(&mut self, fault: LastingFault, victim: u64) -> Result<(), String> {
-        let (none, is_inbound) = (NodeFaults::default(), self.random.chance(1, 2));
+        let none = NodeFaults::default();
+        let is_inbound = self.random.chance(1, 2);
         let others = self.members.iter().filter(|number| **number != victim);
         let link = |other: &u64| {
             if is_inbound { Link { from: *other, to: victim } } else { Link { from: victim, to: *other } }

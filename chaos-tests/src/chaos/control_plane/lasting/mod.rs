@@ -34,7 +34,8 @@ const PROBATION: Duration = Duration::from_secs(20);
 impl Operator<'_> {
     /// Returns the node that leads the metadata or the most partitions. `spared` nodes have already rejoined once.
     pub(super) async fn victim(&mut self, spared: &BTreeSet<u64>) -> Result<u64, String> {
-        let (info, partitions) = (self.client.cluster_info().await.map_err(failed)?, self.partitions().await?);
+        let info = self.client.cluster_info().await.map_err(failed)?;
+        let partitions = self.partitions().await?;
         let leader = info.metadata_leader.filter(|_| self.random.chance(1, 2));
         let rank = |node: NodeId| {
             let has_replicas = partitions.iter().flat_map(|of| &of.replicas).any(|replica| replica.node == node);
@@ -58,7 +59,9 @@ impl Operator<'_> {
         if fault.is_held() {
             return self.stay_held(fault, victim).await.map(|()| victim);
         }
-        let (old, replicas, began) = (victim, self.replicas_on(victim).await?, Instant::now());
+        let old = victim;
+        let replicas = self.replicas_on(victim).await?;
+        let began = Instant::now();
         self.inject(fault, victim)?;
         let node = &self.cluster.nodes[victim as usize - 1];
         let resumed = tokio::select! {

@@ -45,7 +45,8 @@ fn alter_copy(node: &Node, directory: &Path, before: &Tail, random: &mut SplitMi
     let (segment, bytes) = &last[random.below(last.len() as u64) as usize];
     let files = segment_files(&*node.files(), directory).map_err(|error| error.to_string())?;
     let path = files.iter().find(|path| segment_number(path) == Some(*segment)).ok_or("the segment has no file")?;
-    let (position, bit) = (bytes.start + random.below(bytes.end - bytes.start), random.below(8));
+    let position = bytes.start + random.below(bytes.end - bytes.start);
+    let bit = random.below(8);
     let done = node.alter_file(path, |bytes| bytes[position as usize] ^= 1 << bit);
     done.map_err(|error| format!("{}: {error}", path.display()))
 }
@@ -63,7 +64,9 @@ fn alter_segment(node: &Node, directory: &Path, before: &Tail, random: &mut Spli
     // A random position rarely hits the header of a large frame, and only that interrupts the scan of the next open.
     let header = before.frames.iter().rfind(|frame| (BLOCK..=anywhere).contains(*frame));
     let position = header.filter(|_| !finished && random.chance(1, 2)).map_or(anywhere, |header| *header) as usize;
-    let (kind, bit, block) = (random.below(3), random.below(8), BLOCK as usize);
+    let kind = random.below(3);
+    let bit = random.below(8);
+    let block = BLOCK as usize;
     let done = node.alter_file(path, |bytes| match kind {
         0 => bytes[position] ^= 1 << bit,
         1 if *finished => bytes.truncate(position),

@@ -36,18 +36,21 @@ impl Injector<'_> {
     pub(super) async fn trim(&mut self, choice: u64) -> Result<(), String> {
         let all: Vec<PartitionKey> = deleted_from().collect();
         let percent = PERCENT[(choice >> 8) as usize % PERCENT.len()];
-        let (admin, recorder) = (self.admin.clone(), self.recorder);
+        let admin = self.admin.clone();
+        let recorder = self.recorder;
         self.meanwhile(trim(&admin, recorder, all[choice as usize % all.len()], percent)).await
     }
 
     /// Makes the other nodes remove entries that a node that is cut off has not received yet. Writes enough to seal the current
     /// segments, deletes all records, and waits until the other nodes have removed these segments.
     pub(super) async fn outrun(&mut self, node: u64) -> Result<(), String> {
-        let (admin, recorder) = (self.admin.clone(), self.recorder);
+        let admin = self.admin.clone();
+        let recorder = self.recorder;
         let topic = topic_name(TRIMMED)?;
         let info = self.meanwhile(admin.topic(&topic)).await.map_err(|error| error.to_string())?;
         // The current last segment, by log.
-        let (mut concerned, mut last) = (Vec::new(), BTreeMap::new());
+        let mut concerned = Vec::new();
+        let mut last = BTreeMap::new();
         for partition in &info.partitions {
             let (of_node, others): (Vec<_>, Vec<_>) =
                 partition.replicas.iter().partition(|replica| replica.node.0 == node);
@@ -137,7 +140,8 @@ pub(in crate::chaos) async fn trim(
 ) -> Result<(), String> {
     let topic = topic_name(partition.topic)?;
     let offset = async |query| admin.offset(&topic, partition.index, query).await.map_err(|error| error.to_string());
-    let (start, end) = (offset(OffsetQuery::First).await?, offset(OffsetQuery::Last).await?);
+    let start = offset(OffsetQuery::First).await?;
+    let end = offset(OffsetQuery::Last).await?;
     let before = start + end.saturating_sub(start) * percent / 100;
     let begun = recorder.begin(FAULTS, partition, Call::Trim { before, outcome: Outcome::unseen() });
     let (outcome, failure) = match admin.trim(&topic, partition.index, before).await {

@@ -26,7 +26,8 @@ impl Injector<'_> {
     /// Then it either kills the coordinator, or pauses it until the client has written its next transaction, which the
     /// old marker then meets. Returns the coordinator.
     pub(super) async fn interrupt_commit(&mut self, step: &Step) -> Result<u64, String> {
-        let (kills, restarts) = (step.choice % 3 < 2, step.choice.is_multiple_of(3));
+        let kills = step.choice % 3 < 2;
+        let restarts = step.choice.is_multiple_of(3);
         let mut client = self.commits.request(restarts);
         let waiting = self.meanwhile(timeout(CLIENT_MAX, client.recv())).await;
         let (id, release) = waiting.ok().flatten().ok_or("no client is about to commit")?;

@@ -56,7 +56,8 @@ impl Choices {
             retention: seconds(&[0, 0, 0, 0, 0, 25]).filter(|_| !has_clock_faults),
             has_clock_faults,
         };
-        let (max_lag, segment_time) = (seconds(&[0, 0, 5]), seconds(&[0, 0, 5]));
+        let max_lag = seconds(&[0, 0, 5]);
+        let segment_time = seconds(&[0, 0, 5]);
         let forced_every = seconds(if max_lag.or(segment_time).is_some() { &[20] } else { &[4, 8] })?;
         let has_long_values = random.chance(1, 8);
         options.has_compaction.then_some(Self {

@@ -22,7 +22,8 @@ const SET_ASIDE_INTERVAL: Duration = Duration::from_secs(5);
 impl Compacted {
     /// Forces a pass, and then searches the files of all running nodes for values. The writer must have stopped.
     pub(in crate::chaos) async fn erase(&mut self, cluster: &ChaosCluster) {
-        let (recorder, invoked_ns) = (&self.sdk.process.recorder, self.sdk.process.recorder.now_ns());
+        let recorder = &self.sdk.process.recorder;
+        let invoked_ns = self.sdk.process.recorder.now_ns();
         let passes = tokio::select! {
             passes = self.wait_for_passes() => passes,
             error = delete_set_aside(cluster) => Err(format!("a replica that was set aside cannot be deleted: {error}")),
@@ -47,7 +48,9 @@ impl Compacted {
     }
 
     async fn wait_for_passes(&self) -> Result<(), String> {
-        let (client, topic, within) = (&self.sdk.client, &self.sdk.topic, self.sdk.process.defects.heal_timeout());
+        let client = &self.sdk.client;
+        let topic = &self.sdk.topic;
+        let within = self.sdk.process.defects.heal_timeout();
         let ages = self.choices.ages;
         if self.choices.max_lag.is_some() && !ages.has_clock_faults {
             let is_compacted = async || {
@@ -75,7 +78,8 @@ impl Compacted {
     /// Waits until the tombstones are gone, and reads each partition with all kinds of clients and from all of its
     /// replicas.
     pub(in crate::chaos) async fn finish(self, info: &TopicInfo) -> Result<(), String> {
-        let (ages, defects) = (self.choices.ages, &self.sdk.process.defects);
+        let ages = self.choices.ages;
+        let defects = &self.sdk.process.defects;
         let mut deadline = Instant::now();
         if let Some(compacted_at) = self.compacted_at.filter(|_| !ages.has_clock_faults) {
             sleep_until(compacted_at + ages.delete_retention).await;
@@ -133,7 +137,8 @@ fn search(vfs: &dyn Vfs, path: &Path, found: &mut dyn FnMut(&Path, Vec<u64>)) ->
         Ok(())
     } else {
         vfs.open_read_only(path).and_then(|file| {
-            let (mut bytes, mut size) = (vec![0; file.size()? as usize], 0);
+            let mut bytes = vec![0; file.size()? as usize];
+            let mut size = 0;
             while let count @ 1.. = file.read_at(&mut bytes[size..], size as u64)? {
                 size += count;
             }

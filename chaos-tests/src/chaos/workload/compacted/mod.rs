@@ -67,7 +67,9 @@ impl Compacted {
         defects: &Arc<Defects>,
     ) -> Result<Option<Self>, String> {
         let Some(choices) = Choices::of(options) else { return Ok(None) };
-        let (servers, kafka, topic) = (&cluster.servers(), &cluster.kafka_servers(), topic_name(COMPACTED)?);
+        let servers = &cluster.servers();
+        let kafka = &cluster.kafka_servers();
+        let topic = topic_name(COMPACTED)?;
         let partitions = choices.partitions;
         let replication_factor = REPLICAS as u32;
         let config = TopicConfig { partitions, replication_factor, segment_bytes: SEGMENT_BYTES, ..Default::default() };
@@ -96,7 +98,8 @@ impl Compacted {
             let loaded = table.insert(Arc::new(client.table(&topic).await.map_err(|error| error.to_string())?));
             clients.push(spawn(table::run(start.process(TABLE, &stop), Arc::clone(loaded), choices)));
         }
-        let (written_at, compacted_at) = (Instant::now(), None);
+        let written_at = Instant::now();
+        let compacted_at = None;
         Ok(Some(Self { choices, sdk, kafka, stop, clients, table, written_at, compacted_at }))
     }
 

@@ -68,7 +68,8 @@ impl Scanner {
         let mut random = SplitMix64::stream(self.process.seed, u64::from(self.process.number) + 1);
         while self.process.pause(SCAN_EVERY * random.below(200) as u32 / 100).await {
             let source = sources[random.below(sources.len() as u64) as usize];
-            let (index, invoked_ns) = (random.below(partitions.into()) as u32, self.process.recorder.now_ns());
+            let index = random.below(partitions.into()) as u32;
+            let invoked_ns = self.process.recorder.now_ns();
             if let Ok(end) = self.client.offset(&self.topic, index, OffsetQuery::Last).await {
                 self.record(index, invoked_ns, self.scan(source, index, end, SCAN_MAX).await, None);
             }

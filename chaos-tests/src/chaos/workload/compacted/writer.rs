@@ -59,7 +59,8 @@ impl Writer {
             producers.push(builder.build().await.map_err(|error| error.to_string())?);
         }
         let random = SplitMix64::stream(process.seed, u64::from(process.number) + 1);
-        let (cold, deliveries) = (Vec::new(), JoinSet::new());
+        let cold = Vec::new();
+        let deliveries = JoinSet::new();
         Ok(Self { process, choices, producers, random, cold, next_key: HOT_KEYS, next_number: 0, deliveries })
     }
 
@@ -112,8 +113,8 @@ impl Writer {
         self.next_number += 1;
         let record = keyed.encode();
         let index = partition_of_key(record.key.as_deref().unwrap_or_default(), self.choices.partitions);
-        let (recorder, call) =
-            (self.process.recorder.clone(), move |outcome| Call::Keyed(KeyedCall::Write { record: keyed, outcome }));
+        let recorder = self.process.recorder.clone();
+        let call = move |outcome| Call::Keyed(KeyedCall::Write { record: keyed, outcome });
         let begun = recorder.begin(self.process.number, key_of(index), call(Outcome::unseen()));
         let sent = self.producers[producer].send(ProducerRecord { partition: Some(index), record }).await;
         self.deliveries.spawn(async move {

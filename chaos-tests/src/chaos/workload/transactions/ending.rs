@@ -37,7 +37,8 @@ impl Transactions {
 
     /// Waits until no coordinator and no partition has an unfinished transaction. The clients must have stopped.
     pub(in crate::chaos) async fn settle(&mut self) {
-        let (ledger, process) = (&self.ledger, &self.operators[0]);
+        let ledger = &self.ledger;
+        let process = &self.operators[0];
         let finished = async || {
             let unfinished = ledger.client.unfinished_transactions().await.map_err(|error| error.to_string())?;
             if !unfinished.is_empty() {
@@ -50,8 +51,8 @@ impl Transactions {
             }
             Ok(())
         };
-        let (invoked_ns, within) =
-            (process.recorder.now_ns(), super::transaction_timeout() + process.defects.heal_timeout());
+        let invoked_ns = process.recorder.now_ns();
+        let within = super::transaction_timeout() + process.defects.heal_timeout();
         let settled = eventually("all transactions have ended", within, finished).await;
         self.is_settled = settled.is_ok();
         let outcome = settled.map_or_else(Outcome::Fail, |_| Outcome::Ok(()));
@@ -60,7 +61,8 @@ impl Transactions {
 
     /// Reads each partition from all of its replicas and with all kinds of clients, and the offsets of the groups.
     pub(in crate::chaos) async fn finish(self, info: &TopicInfo) -> Result<(), String> {
-        let (ledger, first) = (&self.ledger, &self.operators[0]);
+        let ledger = &self.ledger;
+        let first = &self.operators[0];
         let within = first.defects.heal_timeout();
         for partition in info.partitions.iter().filter(|_| self.is_settled) {
             let look = async || ledger.look(first, partition.index).await;

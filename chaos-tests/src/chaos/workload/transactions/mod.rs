@@ -103,9 +103,11 @@ impl Transactions {
         if options.transactions.is_empty() {
             return Ok(None);
         }
-        let (servers, kafka, topic) = (&cluster.servers(), &cluster.kafka_servers(), topic_name(LEDGER)?);
-        let (start, stop) =
-            (Start { seed: options.seed, servers, kafka, recorder, defects }, watch::Sender::new(false));
+        let servers = &cluster.servers();
+        let kafka = &cluster.kafka_servers();
+        let topic = topic_name(LEDGER)?;
+        let start = Start { seed: options.seed, servers, kafka, recorder, defects };
+        let stop = watch::Sender::new(false);
         let process =
             |kind, number| start.process(if kind == ClientKind::Kafka { KAFKA_FROM + number } else { number }, &stop);
         let operators: Vec<_> = options.transactions.iter().map(|kind| process(*kind, OPERATOR)).collect();
@@ -122,7 +124,8 @@ impl Transactions {
         let teams: Vec<_> =
             all.into_iter().filter(|team| options.transactions.contains(&team.kind)).map(Arc::new).collect();
         let places: Vec<_> = teams.iter().flat_map(|team| vec![team; if team.has_group { 2 } else { 1 }]).collect();
-        let (client, id_count) = (connect(servers, TIMEOUT).await?, places.len() as u32);
+        let client = connect(servers, TIMEOUT).await?;
+        let id_count = places.len() as u32;
         let ledger = Ledger { client, topic, commits: Commits::default(), id_count };
         let mut clients = Vec::new();
         for (id, team) in (0..).zip(places) {
@@ -162,7 +165,8 @@ async fn create(options: &RunOptions, servers: &str, topic: &TopicName) -> Resul
         // Each new segment begins with a checkpoint, from which a restarted replica recovers its transactions.
         changes = changes.set(SEGMENT_MS, 3_000);
     }
-    let (partitions, replication_factor) = (LEDGER_PARTITIONS, REPLICAS as u32);
+    let partitions = LEDGER_PARTITIONS;
+    let replication_factor = REPLICAS as u32;
     let config = TopicConfig { partitions, replication_factor, segment_bytes: SEGMENT_BYTES, ..Default::default() };
     let created = connect(servers, CREATE_TIMEOUT).await?.create_topic_with_options(topic, config, changes).await;
     created.map(|_| is_compacted).map_err(|error| error.to_string())

@@ -86,7 +86,8 @@ impl Script {
             // Just before or just after the positions are added.
             self.steps.insert(4 + random.below(2) as usize, Step::Stall);
         }
-        (self.commits, self.is_abandoned) = (!random.chance(1, ABORTED_ONCE_IN), random.chance(1, ABANDONED_ONCE_IN));
+        self.commits = !random.chance(1, ABORTED_ONCE_IN);
+        self.is_abandoned = random.chance(1, ABANDONED_ONCE_IN);
         self.aim = None;
     }
 
@@ -94,13 +95,16 @@ impl Script {
     pub(super) fn plan_aimed(&mut self, aim: Aim, id: TransactionalId, commits: bool) {
         // The SDK sends in the background.
         self.steps = (0..LEDGER_PARTITIONS).map(Step::Send).chain([Step::Wait(GIVE_UP_AFTER / 2)]).collect();
-        (self.commits, self.is_abandoned, self.aim) = (commits, false, Some((aim, id)));
+        self.commits = commits;
+        self.is_abandoned = false;
+        self.aim = Some((aim, id));
     }
 
     /// Returns the next record for a partition. Keys are distinct, except that a transaction that is to be aborted
     /// repeats the key of a committed record, which compaction must keep.
     pub(in crate::chaos::workload) fn record(&mut self, index: u32) -> Record {
-        let (process, number) = (self.process.number, self.next_number);
+        let process = self.process.number;
+        let number = self.next_number;
         self.next_number += 1;
         self.writes.push(Written { index, number, offset: None });
         let key = self.last_committed[index as usize].filter(|_| !self.commits).unwrap_or(number);

@@ -106,8 +106,10 @@ impl Worker {
     }
 
     async fn record(&mut self, id: u32, invoked_ns: u64, ending: Ending) {
-        let (script, is_committed) = (&mut self.script, ending == Ending::Committed);
-        let (inputs, writes) = (take(&mut script.inputs), take(&mut script.writes));
+        let script = &mut self.script;
+        let is_committed = ending == Ending::Committed;
+        let inputs = take(&mut script.inputs);
+        let writes = take(&mut script.writes);
         let mut written = Vec::new();
         if is_committed {
             writes.iter().for_each(|write| script.last_committed[write.index as usize] = Some(write.number));
@@ -129,7 +131,8 @@ impl Worker {
 impl Drop for Worker {
     fn drop(&mut self) {
         let Some((id, invoked_ns)) = self.running else { return };
-        let (inputs, writes) = (take(&mut self.script.inputs), take(&mut self.script.writes));
+        let inputs = take(&mut self.script.inputs);
+        let writes = take(&mut self.script.writes);
         let commit_invoked_ns = self.script.commit_invoked_ns;
         let ending =
             if commit_invoked_ns.is_some() { Ending::Unknown } else { Ending::Aborted }("interrupted".to_owned());

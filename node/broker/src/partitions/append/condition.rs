@@ -44,7 +44,9 @@ impl Checked {
             return Err(ApiError::new(ErrorCode::InvalidRequest, message).into());
         };
         self.take_turn().await?;
-        let (id, arrived, timeout) = (self.partition, self.arrived, self.request.timeout.min(RESPONSE_WAIT_MAX));
+        let id = self.partition;
+        let arrived = self.arrived;
+        let timeout = self.request.timeout.min(RESPONSE_WAIT_MAX);
         let background = self.background.clone();
         let mut admitted = |ticket, batch_bytes| Admitted {
             partition: id,
@@ -83,7 +85,8 @@ impl Checked {
         .await
         {
             Ok(Ok(KeyCheck::Holds(term, turn))) => {
-                let (kind, time_ms) = (AppendKind::Conditional { term, supported }, self.replica.now_ms());
+                let kind = AppendKind::Conditional { term, supported };
+                let time_ms = self.replica.now_ms();
                 self.submit(kind, turn, time_ms, Instant::now() + ADMISSION_MAX).await?
             }
             Ok(Ok(KeyCheck::Duplicate(appended))) => AppendTicket::Known(Ok(appended)),

@@ -40,7 +40,8 @@ pub(crate) fn compare(mut readings: Vec<Reading>, nodes: usize) -> Comparison {
     }
     readings.sort_by_key(|reading| reading.time_ms);
     let apart_ms = |group: &[Reading]| {
-        let (first, last) = (group[0], group[majority - 1]);
+        let first = group[0];
+        let last = group[majority - 1];
         let uncertainty_ms = first.uncertainty_ms.saturating_add(last.uncertainty_ms);
         last.time_ms.saturating_sub(first.time_ms).saturating_sub(uncertainty_ms).max(0)
     };
@@ -77,12 +78,14 @@ impl LoneClock {
             _ => None,
         };
         let Some((counted, before)) = jumped else {
-            (self.counts, self.jumped) = (Some(ahead_ms), None);
+            self.counts = Some(ahead_ms);
+            self.jumped = None;
             return Comparison::Shared(time_ms);
         };
         let since_ms = before.map_or(gone_ms, |(_, since_ms)| since_ms);
         if gone_ms - since_ms >= STABLE_AFTER_MS {
-            (self.counts, self.jumped) = (Some(ahead_ms), None);
+            self.counts = Some(ahead_ms);
+            self.jumped = None;
             return Comparison::Shared(time_ms);
         }
         self.jumped = Some((ahead_ms, since_ms));

@@ -100,7 +100,8 @@ impl SharedClock {
 
     /// Compares this clock with those of the others, in a cluster that has `nodes` nodes.
     pub(crate) fn compare(&self, others: &[Reported], nodes: usize) {
-        let (now, own_ms) = (Instant::now(), self.own.now_ms());
+        let now = Instant::now();
+        let own_ms = self.own.now_ms();
         let gone_ms = ms(now.duration_since(self.created));
         let mut state = self.state();
         let outcome = if nodes == 1 {
@@ -140,7 +141,8 @@ impl SharedClock {
         match self.last()?.outcome {
             Comparison::Shared(_) => {
                 let ahead_ms = self.ahead_ms().filter(|ahead_ms| ahead_ms.saturating_abs() > OFFSET_WARNING_MS)?;
-                let (by, side) = (span(ahead_ms), if ahead_ms > 0 { "ahead of" } else { "behind" });
+                let by = span(ahead_ms);
+                let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
                 Some(format!(
                     "its clock is {by} {side} the majority of the nodes, whose time is used instead; correct the clock and synchronize it with NTP"
                 ))
@@ -170,7 +172,8 @@ impl WallClock for SharedClock {
     }
 
     fn agreed(&self) -> Option<AgreedTime> {
-        let (last, since_ms) = (self.last()?, self.since_ms()?);
+        let last = self.last()?;
+        let since_ms = self.since_ms()?;
         let Comparison::Shared(time_ms) = last.outcome else { return None };
         // Use the monotonic clock: this node's wall clock may have jumped since the comparison.
         Some(AgreedTime { now_ms: time_ms.saturating_add(ms(last.at.elapsed())), since_ms })

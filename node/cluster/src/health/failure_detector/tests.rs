@@ -117,7 +117,8 @@ fn one_that_was_asleep_itself_suspects_nobody() {
 #[test]
 fn a_leader_is_lost_when_a_majority_of_the_voters_says_so() {
     let (detector, now) = detector();
-    let (us, three) = (NodeId(1), voters(&[1, 2, 3]));
+    let us = NodeId(1);
+    let three = voters(&[1, 2, 3]);
     let lost = |voters: &[Members], now| detector.is_lost(NodeId(3), us, voters, now);
     detector.record_suspects(NodeId(2), vec![NodeId(3)], now);
     assert!(!lost(&three, now), "this node still hears it");
@@ -156,7 +157,8 @@ fn nodes_that_are_suspected_have_no_say() {
     detector.update(&nodes(&[2, 3]), now, false);
     detector.record_suspects(NodeId(2), vec![NodeId(3)], now);
     assert_eq!(*detector.suspects(), nodes(&[2, 3]));
-    let (us, three) = (NodeId(1), voters(&[1, 2, 3]));
+    let us = NodeId(1);
+    let three = voters(&[1, 2, 3]);
     assert!(!detector.is_lost(NodeId(3), us, &three, now), "this node is the isolated one");
     assert!(!detector.reaches_majority(us, &three));
 }

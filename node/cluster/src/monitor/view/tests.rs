@@ -31,13 +31,15 @@ static FULL: LazyLock<MetadataState> = LazyLock::new(|| {
             peer_address: format!("10.0.0.{node}:7102").parse().unwrap(),
             rack: None,
         };
-        let (node, metadata_replica) = (NodeId(node), ReplicaId(node));
+        let metadata_replica = ReplicaId(node);
+        let node = NodeId(node);
         let registered = apply(&MetadataCommand::RegisterNode { node, metadata_replica, place, levels: LEVELS });
         assert_eq!(registered, MetadataReply::NodeRegistered);
     }
     for topic in 0..TOPICS {
         let name = TopicName::parse(&format!("{}/{topic:05}", "s".repeat(limits::NAME_BYTES_MAX))).unwrap();
-        let (partitions, replication_factor) = (limits::PARTITIONS_PER_TOPIC_MAX, limits::REPLICATION_FACTOR_MAX);
+        let partitions = limits::PARTITIONS_PER_TOPIC_MAX;
+        let replication_factor = limits::REPLICATION_FACTOR_MAX;
         let config = TopicConfig { partitions, replication_factor, ..TopicConfig::default() };
         let live = (1..=NODES).map(NodeId).collect();
         let created = apply(&MetadataCommand::CreateTopic { name, config, live });
@@ -87,12 +89,16 @@ fn snapshot(state: &MetadataState) -> Snapshot {
 fn all_topics_of_the_largest_cluster_come_page_by_page_and_each_page_fits_into_a_message() {
     let state = &*FULL;
     let snapshot = snapshot(state);
-    let (mut names, mut pages, mut bytes, mut after) = (Vec::new(), 0, 0, None);
+    let mut names = Vec::new();
+    let mut pages = 0;
+    let mut bytes = 0;
+    let mut after = None;
     loop {
         let page = snapshot.page(7, after.as_ref(), |_| true);
         let size = encoded_size(&page).unwrap();
         assert!(size < limits::CLIENT_FRAME_BYTES_MAX as u64 / 2, "page {pages} has {size} bytes");
-        (pages, bytes) = (pages + 1, bytes + size);
+        pages += 1;
+        bytes += size;
         assert_eq!(page.found.nodes.len() as u64, NODES);
         names.extend(page.found.topics.into_iter().map(|topic| topic.name));
         after = page.next;

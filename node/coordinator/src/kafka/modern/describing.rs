@@ -105,6 +105,7 @@ impl ModernGroup {
 
 /// Hashes a string member id to a number: FNV-1a, 128 bits.
 fn member_id(id: &str) -> MemberId {
-    let (basis, prime) = (0x6c62_272e_07bb_0142_62b8_2175_6295_c58d, 0x0100_0000_0000_0000_0000_013b);
+    let basis = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
+    let prime = 0x0100_0000_0000_0000_0000_013b;
     MemberId(id.bytes().fold(basis, |hash, byte| (hash ^ u128::from(byte)).wrapping_mul(prime)))
 }

@@ -133,7 +133,8 @@ impl ModernGroup {
     pub(super) fn reconcile(&mut self, now: Duration) -> bool {
         // Otherwise members would lose partitions of topics that this node does not know yet.
         let Some(known) = &self.topics else { return false };
-        let (epoch, mut changed) = (self.next_epoch(), false);
+        let epoch = self.next_epoch();
+        let mut changed = false;
         for member in self.members.values_mut() {
             let before = member.held.len();
             if member.is_away {
@@ -147,13 +148,15 @@ impl ModernGroup {
                 // Clients report their partitions only when those change. If a partition were revoked before the client
                 // had taken it, the client would never report it as released.
                 if goes && held.revoked.is_none() && (held.is_taken || !exists) {
-                    (held.revoked, differs) = (Some(epoch), true);
+                    held.revoked = Some(epoch);
+                    differs = true;
                 }
                 is_awaited |= exists && (goes || held.revoked.is_some());
             }
             member.live.awaited = is_awaited.then(|| member.live.awaited.unwrap_or(now));
             if differs {
-                (member.epoch, changed) = (epoch, true);
+                member.epoch = epoch;
+                changed = true;
             }
         }
         let taken: BTreeSet<PartitionId> =
@@ -162,7 +165,8 @@ impl ModernGroup {
             let free: Vec<PartitionId> = member.target.difference(&taken).copied().collect();
             if !free.is_empty() {
                 member.held.extend(free.into_iter().map(|free| (free, Holding::new(epoch))));
-                (member.epoch, changed) = (epoch, true);
+                member.epoch = epoch;
+                changed = true;
             }
         }
         if changed {
@@ -187,7 +191,9 @@ impl ModernGroup {
         member.held.retain(|partition, held| owned.contains(partition) || !is_given_up(held));
         if member.held.len() < before {
             // A commit that is still in flight must be rejected once another member owns the partition.
-            (member.epoch, self.epoch, member.live.awaited) = (next, next, None);
+            member.epoch = next;
+            self.epoch = next;
+            member.live.awaited = None;
             is_news = true;
         }
         is_news |= self.reconcile(now);

@@ -33,7 +33,8 @@ impl CoordinatorState {
                 group.leave(heartbeat, now)?;
                 self.modern_changed.insert(heartbeat.group.clone());
                 self.forget_unused(&heartbeat.group);
-                let (member, epoch) = (heartbeat.member.clone(), heartbeat.epoch);
+                let member = heartbeat.member.clone();
+                let epoch = heartbeat.epoch;
                 Ok(KafkaAnswer::Heartbeat { member, epoch, interval: Duration::ZERO, assignment: None })
             }
             1.. => self.go_on(heartbeat, topics, now),
@@ -81,7 +82,8 @@ impl CoordinatorState {
             let mut changed = group.clone();
             changed.members.insert(id.clone(), member);
             changed.settle(topics, &mut self.patterns, now)?;
-            (*group, is_changed) = (changed, true);
+            *group = changed;
+            is_changed = true;
         }
         if let Some(owned) = owned {
             let owned: BTreeSet<_> = owned.iter().copied().collect();

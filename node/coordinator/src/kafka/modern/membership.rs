@@ -78,7 +78,9 @@ impl ModernGroup {
         let Some(member) = member else {
             return Err(KafkaRefusal::Invalid("only static members can leave temporarily".to_owned()));
         };
-        (member.is_away, member.epoch, member.live) = (true, epoch, Live { heard: now, awaited: None });
+        member.is_away = true;
+        member.epoch = epoch;
+        member.live = Live { heard: now, awaited: None };
         member.held.retain(|_, held| held.revoked.is_none());
         self.epoch = epoch;
         self.reconcile(now);

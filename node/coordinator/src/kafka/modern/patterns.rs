@@ -34,7 +34,8 @@ impl Patterns {
     pub(super) fn follow(&mut self, topics: &impl Topics) {
         let names = topics.names();
         if names != self.names {
-            (self.names, self.matching) = (names, BTreeMap::new());
+            self.names = names;
+            self.matching = BTreeMap::new();
         }
     }
 

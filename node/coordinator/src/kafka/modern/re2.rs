@@ -58,7 +58,9 @@ impl Atom {
 /// Translates an expression. The compiler finds the errors that both syntaxes have in common.
 pub(super) fn translate(pattern: &str) -> Result<String, String> {
     let pattern = expand_quotes(pattern);
-    let (mut translated, mut rest, mut depth) = (String::new(), pattern.chars(), 0_usize);
+    let mut translated = String::new();
+    let mut rest = pattern.chars();
+    let mut depth = 0_usize;
     while let Some(next) = rest.next() {
         match next {
             '.' | '*' | '+' | '?' | '|' | '^' | '$' => translated.push(next),
@@ -133,7 +135,8 @@ fn group(rest: &mut Chars<'_>) -> Result<String, String> {
 /// Translates a bracketed class, after its `[`. RE2 has no nested classes and no set operators.
 fn class(rest: &mut Chars<'_>) -> Result<String, String> {
     let next = |rest: &mut Chars<'_>| atom(rest.next().ok_or("a closing ] is missing")?, rest);
-    let (start, mut items) = (if skip(rest, "^") { "[^" } else { "[" }, String::new());
+    let start = if skip(rest, "^") { "[^" } else { "[" };
+    let mut items = String::new();
     while items.is_empty() || !skip(rest, "]") {
         if rest.as_str().contains(":]") && skip(rest, "[:") {
             let name = until(rest, ":]")?;
@@ -198,7 +201,8 @@ fn unicode_class(name: &str, is_negated: bool) -> Result<Atom, String> {
 /// Java's `Pattern.quote` writes it. Without `\E`, the quote extends to the end.
 #[must_use]
 pub fn expand_quotes(pattern: &str) -> String {
-    let (mut expanded, mut rest) = (String::with_capacity(pattern.len()), pattern.chars());
+    let mut expanded = String::with_capacity(pattern.len());
+    let mut rest = pattern.chars();
     while let Some(next) = rest.next() {
         if next != '\\' {
             expanded.push(next);

@@ -34,7 +34,8 @@ impl ResolvedTopics {
             let names = wish.topics.iter().chain(matching.iter().flat_map(|matching| matching.iter()));
             names.for_each(|name| wanted.entry(name.clone()).or_default().push(wish));
         }
-        let (mut known, mut partitions) = (Self::default(), 0);
+        let mut known = Self::default();
+        let mut partitions = 0;
         known.wished = wishes.into_iter().map(|wish| (wish.clone(), BTreeSet::new())).collect();
         for (name, wishes) in wanted {
             let Some((topic, count)) = topics.find(&name) else { continue };

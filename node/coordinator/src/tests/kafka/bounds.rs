@@ -80,7 +80,8 @@ fn all_groups_together_keep_so_much_and_no_more() {
     let mut coordinator = Coordinator::new();
     let wish = vec![("range".to_owned(), Bytes::from(vec![0; 1_000_000]))];
     let join = |number: usize, member: &str| {
-        let (group, protocols) = (named(&format!("group-{number}")), wish.clone());
+        let group = named(&format!("group-{number}"));
+        let protocols = wish.clone();
         KafkaRequest::Join(KafkaJoin { group, protocols, in_two_steps: false, ..joining("a", member) })
     };
     let joins = |coordinator: &mut Coordinator, number: usize, member: &str| {

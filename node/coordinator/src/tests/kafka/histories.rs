@@ -73,7 +73,8 @@ impl World {
                 self.clients.iter_mut().for_each(|client| client.waiting = None);
             }
         }
-        let (now, most) = (self.coordinator.now, SESSION + 2 * REBALANCE);
+        let now = self.coordinator.now;
+        let most = SESSION + 2 * REBALANCE;
         let mut waiting = self.clients.iter().filter_map(|client| client.waiting);
         let answered = |ticket| self.coordinator.answers.contains_key(&ticket);
         assert!(waiting.all(|(ticket, since)| answered(ticket) || now <= since + most), "an answer never comes");
@@ -127,7 +128,8 @@ impl World {
                 client.told = Some(told);
             }
             Ok(KafkaAnswer::Assigned { .. }) => {
-                let (part, told) = (part(answer), client.told.as_ref().unwrap());
+                let part = part(answer);
+                let told = client.told.as_ref().unwrap();
                 // A static member has what its former self was given.
                 let owner = self.given.entry((told.generation, part.clone())).or_insert_with(|| index.to_string());
                 assert_eq!(
@@ -156,9 +158,8 @@ proptest! {
 
     #[test]
     fn nobody_waits_for_ever_and_no_two_members_have_the_same_part(steps in steps()) {
-        let (clients, generations, given) = Default::default();
         // The group stays, and so no two of its generations have the same number.
-        let mut world = World { coordinator: Coordinator::with_offset(), clients, generations, given };
+        let mut world = World { coordinator: Coordinator::with_offset(), clients: Default::default(), generations: Default::default(), given: Default::default() };
         for step in &steps {
             world.step(step);
         }

@@ -80,7 +80,8 @@ fn a_static_leader_that_comes_back_does_not_assign() {
     for may_skip in [false, true] {
         let mut coordinator = Coordinator::new();
         let named = |number: u32| {
-            let (instance, new_member) = (Some("worker".to_owned()), format!("w-{number}"));
+            let instance = Some("worker".to_owned());
+            let new_member = format!("w-{number}");
             KafkaRequest::Join(KafkaJoin { instance, new_member, may_skip, ..joining("w", "") })
         };
         let first = coordinator.ask(named(1));

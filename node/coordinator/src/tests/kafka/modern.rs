@@ -59,7 +59,9 @@ impl Client {
     fn say(&mut self, coordinator: &mut Coordinator, heartbeat: ModernHeartbeat) -> Result<(), KafkaRefusal> {
         match coordinator.call(KafkaRequest::ModernHeartbeat(heartbeat)) {
             Ok(KafkaAnswer::Heartbeat { member, epoch, assignment, .. }) => {
-                (self.id, self.epoch, self.reported) = (member, epoch, Some(self.owned.clone()));
+                self.id = member;
+                self.epoch = epoch;
+                self.reported = Some(self.owned.clone());
                 self.told = assignment.unwrap_or_else(|| self.told.clone());
                 Ok(())
             }
@@ -77,7 +79,9 @@ impl Client {
         let leaving = ModernHeartbeat { epoch, ..self.heartbeat() };
         self.say(coordinator, leaving)?;
         assert_eq!(self.epoch, epoch);
-        (self.epoch, self.owned, self.told) = (0, Vec::new(), Vec::new());
+        self.epoch = 0;
+        self.owned = Vec::new();
+        self.told = Vec::new();
         Ok(())
     }
 

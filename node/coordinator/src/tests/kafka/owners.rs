@@ -24,7 +24,9 @@ fn commit(caller: Caller) -> KafkaRequest {
 
 #[test]
 fn a_classic_member_belongs_to_the_user_who_joined_it_also_after_the_coordinator_has_moved() {
-    let (mut coordinator, anna, bob) = (Coordinator::new(), user("anna"), user("bob"));
+    let mut coordinator = Coordinator::new();
+    let anna = user("anna");
+    let bob = user("bob");
     let join = || KafkaJoin { instance: Some("desk".to_owned()), ..joining("anna", "") };
     assert_eq!(coordinator.call_as(&anna, KafkaRequest::Join(join())), None);
     coordinator.pass(Duration::from_secs(1));
@@ -59,7 +61,9 @@ fn a_classic_member_belongs_to_the_user_who_joined_it_also_after_the_coordinator
 
 #[test]
 fn a_member_of_the_newer_protocol_belongs_to_its_user_too() {
-    let (mut coordinator, anna, bob) = (Coordinator::new(), user("anna"), user("bob"));
+    let mut coordinator = Coordinator::new();
+    let anna = user("anna");
+    let bob = user("bob");
     let beat = |member: &str, epoch, instance: Option<&str>| {
         KafkaRequest::ModernHeartbeat(ModernHeartbeat {
             group: group(),

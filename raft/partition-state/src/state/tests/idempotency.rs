@@ -31,7 +31,8 @@ fn a_key_stands_for_its_first_records_and_a_retry_finds_them() {
         (3, 12, None, Appended { base_offset: 2 }),
     ];
     for (key, records, expected_end_offset, outcome) in script {
-        let (batch, before) = (keyed(key, records), state.clone());
+        let batch = keyed(key, records);
+        let before = state.clone();
         let (found, undo) = state.advance(&append_keyed(&batch, expected_end_offset));
         assert_eq!(found, outcome);
         let mut undone = state.clone();
@@ -86,9 +87,12 @@ fn any_run_agrees_with_the_model_also_after_entries_were_undone() {
     for seed in 0..8 {
         let mut random = SplitMix64::new(seed);
         let mut below = |bound: u64| random.next_number() % bound;
-        let (mut state, mut model, mut first_key) = (PartitionState::default(), Model::default(), 0);
+        let mut state = PartitionState::default();
+        let mut model = Model::default();
+        let mut first_key = 0;
         for _ in 0..400 {
-            let (before, model_before) = (state.clone(), model.clone());
+            let before = state.clone();
+            let model_before = model.clone();
             // Most keys are new, so the table is full after a while. Some are as old as the oldest that is known.
             let appends: Vec<(i64, i32, Option<u64>)> = (0..below(120))
                 .map(|_| {

@@ -16,7 +16,8 @@ struct Log {
 impl Log {
     fn add(&mut self, kind: FrameKind, number: Option<u64>, batch: &BatchHeader) -> Outcome {
         self.index += 1;
-        let (before, append) = (self.state.clone(), append(self.index, batch, false));
+        let before = self.state.clone();
+        let append = append(self.index, batch, false);
         let (outcome, undo) = self.state.advance(&Append { kind, expected_end_offset: number, ..append });
         let mut undone = self.state.clone();
         undone.undo(undo);
@@ -44,7 +45,8 @@ impl Log {
 
 #[test]
 fn a_number_is_opened_once_and_closed_once() {
-    let (mut log, producer) = (Log::default(), (7, 0));
+    let mut log = Log::default();
+    let producer = (7, 0);
     assert_eq!(log.write(producer, 10, 0), Appended { base_offset: 0 });
     assert_eq!(log.write((8, 0), 11, 0), Appended { base_offset: 2 });
     assert_eq!(log.write(producer, 10, 0), Duplicate { base_offset: 0 });
@@ -60,7 +62,8 @@ fn a_number_is_opened_once_and_closed_once() {
 
 #[test]
 fn a_late_marker_leaves_the_next_transaction_alone() {
-    let (mut log, producer) = (Log::default(), (7, 0));
+    let mut log = Log::default();
+    let producer = (7, 0);
     log.write(producer, 10, 0);
     log.mark(producer, 10, true);
     assert_eq!(log.write(producer, 12, 2), Appended { base_offset: 3 });
@@ -80,7 +83,8 @@ fn a_marker_that_overtakes_the_first_batch_keeps_it_out() {
 
 #[test]
 fn no_batch_is_the_duplicate_of_an_aborted_one() {
-    let (mut log, producer) = (Log::default(), (7, 0));
+    let mut log = Log::default();
+    let producer = (7, 0);
     log.write(producer, 10, 0);
     log.mark(producer, 10, false);
     assert_eq!(log.write(producer, 11, 0), OutOfOrderSequence { expected: 2 });

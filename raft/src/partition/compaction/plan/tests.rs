@@ -13,7 +13,8 @@ fn planned(
     change: impl Fn(&mut CompactionPolicy, &mut Compaction),
     facts: impl Fn(&mut Facts<'_>),
 ) -> Option<(PassReason, u64, bool)> {
-    let (mut policy, mut compaction) = (CompactionPolicy::default(), Compaction::default());
+    let mut policy = CompactionPolicy::default();
+    let mut compaction = Compaction::default();
     compaction.last_pass = Some(Complete { clean_to: 10, time_ms: NOW - 3_600_000, ..Complete::default() });
     compaction.marks = vec![Mark { offset: 10, time_ms: NOW - 3_600_000 }];
     policy.dirty_ratio = 0.51;

@@ -70,7 +70,8 @@ fn at_least_the_last_so_many_bytes_stay_and_the_active_segment_always() {
 
 #[test]
 fn without_a_shared_time_nothing_is_deleted_by_time() {
-    let (segments, times) = (segments(&[1, 2, 3]), [1, 2, 3]);
+    let segments = segments(&[1, 2, 3]);
+    let times = [1, 2, 3];
     let log = LogView { segments: &segments, high_watermark: 30, end_offset: 30, newest_ms: times[2] };
     let second = Some(Duration::from_secs(1));
     let decide = |bytes| Retention { time: second, bytes }.decide(&log, None, |_| None);
@@ -80,7 +81,8 @@ fn without_a_shared_time_nothing_is_deleted_by_time() {
 
 #[test]
 fn a_time_in_the_future_keeps_nothing_longer_than_its_retention() {
-    let (now, year) = (1_000 * DAY, 365 * DAY);
+    let now = 1_000 * DAY;
+    let year = 365 * DAY;
     // On day 990 a clock was a year ahead for a moment. Entries of days 991, 992 and 999 follow.
     let times = [989 * DAY, 990 * DAY + year, 990 * DAY + year, 990 * DAY + year, 990 * DAY + year];
     let own = [Some(989 * DAY), Some(991 * DAY), None, Some(999 * DAY), Some(999 * DAY)];
@@ -137,7 +139,8 @@ proptest! {
         let mut times = times;
         times.sort_unstable();
         let retention = Retention { time: time.map(Duration::from_millis), bytes };
-        let (segments, newest_ms) = (segments(&times), times.last().copied().unwrap_or(0));
+        let segments = segments(&times);
+        let newest_ms = times.last().copied().unwrap_or(0);
         let log = LogView { segments: &segments, high_watermark, end_offset: times.len() as u64 * 10, newest_ms };
         let at = |now_ms| match retention.decide(&log, Some(AgreedTime { now_ms, since_ms }), |_| Some(None)) {
             Decision::KeepFrom(offset) => offset,

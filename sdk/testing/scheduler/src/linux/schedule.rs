@@ -119,7 +119,8 @@ impl Schedule {
     /// Adds a runnable thread to the process of the running one.
     pub(crate) fn add(&mut self, thread: &'static Thread, handle: libc::pthread_t) {
         let (process, is_paused) = self.running().map_or((0, false), |creator| (creator.process, creator.is_paused));
-        let (event, until) = (None, self.now);
+        let event = None;
+        let until = self.now;
         self.entries.push(Entry {
             thread,
             handle,
@@ -174,7 +175,9 @@ impl Schedule {
     /// Blocks the running thread.
     pub(crate) fn block(&mut self, event: Event, until: Duration) {
         if let Some(entry) = self.running() {
-            (entry.event, entry.until, entry.has_blocked) = (Some(event), until, true);
+            entry.event = Some(event);
+            entry.until = until;
+            entry.has_blocked = true;
         }
     }
 
@@ -202,7 +205,9 @@ impl Schedule {
         let delay_max = if is_late { LATE_NS_MAX } else { cpu_wait_max };
         let delay = Duration::from_nanos(if delay_max > 0 { self.choices.below(delay_max) } else { 0 });
         let entry = &mut self.entries[index];
-        (entry.event, entry.until, entry.timed_out) = (None, self.now + delay, timed_out);
+        entry.event = None;
+        entry.until = self.now + delay;
+        entry.timed_out = timed_out;
     }
 
     /// Wakes the threads whose epoll instances are ready.

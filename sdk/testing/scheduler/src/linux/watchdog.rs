@@ -32,12 +32,14 @@ pub(crate) fn start() {
 fn watch() {
     STARTED.wait();
     let mut buffer = [0; 128];
-    let (mut last_turn, mut asleep_count) = (u64::MAX, 0);
+    let mut last_turn = u64::MAX;
+    let mut asleep_count = 0;
     loop {
         thread::sleep(INTERVAL);
         let turn = PASSED_COUNT.load(Ordering::Relaxed);
         let asleep = if turn == last_turn { sleeping_holder(&mut buffer) } else { None };
-        (last_turn, asleep_count) = (turn, if asleep.is_some() { asleep_count + 1 } else { 0 });
+        last_turn = turn;
+        asleep_count = if asleep.is_some() { asleep_count + 1 } else { 0 };
         if let Some(name) = asleep.filter(|_| asleep_count >= CHECK_COUNT) {
             fail(&format!(
                 "thread {name:?} is blocked in a call that the scheduler does not support; run this test in real time"
@@ -48,7 +50,8 @@ fn watch() {
 
 /// Returns the name of the holder if it sleeps. One that computes, or waits for a CPU or the disk, is in another state.
 fn sleeping_holder(buffer: &mut [u8]) -> Option<&str> {
-    let (size, mut unused) = (buffer.len(), &mut *buffer);
+    let size = buffer.len();
+    let mut unused = &mut *buffer;
     write!(unused, "/proc/self/task/{}/stat", HOLDER.load(Ordering::Relaxed)).ok()?;
     let length = size - unused.len();
     let length = File::open(str::from_utf8(&buffer[..length]).ok()?).ok()?.read(buffer).ok()?;

@@ -55,7 +55,8 @@ async fn a_member_returns_to_its_committed_offsets_after_an_abort_or_a_drop() {
 #[tokio::test(flavor = "multi_thread")]
 async fn only_a_bound_member_commits_in_transactions_and_it_commits_nowhere_else() {
     let (_cluster, client) = start(1).await;
-    let (mut other, producer) = (producer(&client, "other").await, producer(&client, "billing").await);
+    let mut other = producer(&client, "other").await;
+    let producer = producer(&client, "billing").await;
     let mut member = member(&client, &producer).await;
     append_plain(&client, &orders(), "a").await;
     next(&mut member).await;

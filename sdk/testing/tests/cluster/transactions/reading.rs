@@ -8,7 +8,8 @@ use super::*;
 #[tokio::test(flavor = "multi_thread")]
 async fn the_end_of_committed_records_is_the_last_stable_offset() {
     let (_cluster, client) = start(1).await;
-    let (topic, mut producer) = (client.topic(&orders()).await.unwrap(), producer(&client, "billing").await);
+    let topic = client.topic(&orders()).await.unwrap();
+    let mut producer = producer(&client, "billing").await;
     append_plain(&client, &orders(), "before").await;
     let mut transaction = producer.begin();
     put(&client, &mut transaction, &orders(), "open").await;
@@ -78,7 +79,8 @@ async fn compaction_stops_at_an_open_transaction_and_drops_aborted_records() {
 #[tokio::test(flavor = "multi_thread")]
 async fn retention_stops_at_an_open_transaction() {
     let (_cluster, client) = start(3).await;
-    let (clicks, retention) = (TopicName::parse("clicks").unwrap(), Duration::from_secs(2));
+    let clicks = TopicName::parse("clicks").unwrap();
+    let retention = Duration::from_secs(2);
     client
         .create_topic(&clicks, TopicConfig { retention_time: Some(retention), ..TopicConfig::default() })
         .await

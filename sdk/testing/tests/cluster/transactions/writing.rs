@@ -132,7 +132,8 @@ async fn a_recovery_that_may_have_lost_records_aborts_the_open_transaction() {
         topic.partitions[index].replicas.iter().map(|replica| u16::try_from(replica.node.0).unwrap()).collect()
     };
     let replicas = on(&client.topic(&orders()).await.unwrap(), 0);
-    let (survivor, lost) = (replicas[0], &replicas[1..]);
+    let survivor = replicas[0];
+    let lost = &replicas[1..];
     // Choose an id whose coordinator keeps its majority.
     let _first = producer(&client, "first").await;
     let coordinators = client.topic(&TopicName::transactions()).await.unwrap();

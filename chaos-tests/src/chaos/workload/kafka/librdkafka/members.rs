@@ -106,7 +106,8 @@ fn live(process: &Process, consumer: &BaseConsumer<Changes>, is_killed: bool, un
         }
         read.extend(partitions.iter().filter_map(|partition| Some((*partition, *reader.next.get(partition)?))));
         for (at, assigned) in consumer.context().take() {
-            (reader, read) = (Reader::default(), BTreeMap::new());
+            reader = Reader::default();
+            read = BTreeMap::new();
             let now_ns = process.recorder.now_ns();
             let invoked_ns = now_ns.saturating_sub(u64::try_from(at.elapsed().as_nanos()).unwrap_or(u64::MAX));
             for partition in assigned.into_iter().flatten() {

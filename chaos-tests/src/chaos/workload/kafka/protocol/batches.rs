@@ -82,7 +82,8 @@ impl Batches {
                     headers: Default::default(),
                 };
                 let records: Vec<Record> = (0..).zip(&batch.records).map(record).collect();
-                let (mut bytes, options) = (BytesMut::new(), RecordEncodeOptions { version: 2, compression });
+                let mut bytes = BytesMut::new();
+                let options = RecordEncodeOptions { version: 2, compression };
                 RecordBatchEncoder::encode(&mut bytes, &records, &options).map_err(Error::protocol)?;
                 self.next_sequence += records.len() as i32;
                 batch.encoded = Some(bytes.freeze());
@@ -114,7 +115,8 @@ impl Batches {
             while let Some(mut batch) = self.queue.pop_front_if(|batch| batch.encoded.is_some()) {
                 batch.end(process, |_| Outcome::Info("the delivery timed out".to_owned()));
             }
-            (self.epoch, self.next_sequence) = (self.epoch + 1, 0);
+            self.epoch += 1;
+            self.next_sequence = 0;
         }
         while let Some(mut batch) = self.queue.pop_front_if(|batch| is_expired(batch) && batch.encoded.is_none()) {
             batch.end(process, |_| Outcome::Fail("the delivery timed out before the record was sent".to_owned()));

@@ -187,7 +187,8 @@ impl Connection {
 
     async fn receive<R: Request>(&mut self) -> Result<R::Response, Error> {
         let invalid = |why: &dyn Display| Error::Protocol(format!("invalid response to API {}: {why}", R::KEY));
-        let (version, size) = (self.version::<R>()?, self.stream.read_u32().await?);
+        let version = self.version::<R>()?;
+        let size = self.stream.read_u32().await?;
         if size > RESPONSE_BYTES_MAX {
             return Err(invalid(&format!("it has {size} bytes")));
         }

@@ -38,7 +38,8 @@ impl LedgerReader {
     }
 
     async fn try_fetch(&mut self, range: &mut Range, bytes: usize, wait: Duration) -> Result<(), Error> {
-        let (partition, from) = (key_of(range.index), range.position);
+        let partition = key_of(range.index);
+        let from = range.position;
         let leader = self.router.find_leader(partition).await?;
         let request = request(&BTreeMap::from([(partition, from)]), &[partition]).with_max_bytes(bytes as i32);
         let request = request.with_max_wait_ms(wait.as_millis() as i32).with_isolation_level(range.is_committed.into());

@@ -69,7 +69,8 @@ struct Member {
 
 impl Member {
     fn new(process: &Process, instance_id: Option<String>) -> Self {
-        let (membership, reader) = (Membership::new(process, instance_id), Reader::new(process));
+        let membership = Membership::new(process, instance_id);
+        let reader = Reader::new(process);
         Self { process: process.clone(), membership, reader, state: State::Joining, uncommitted: BTreeMap::new() }
     }
 

@@ -56,8 +56,10 @@ impl Membership {
     }
 
     pub(super) fn of_group(process: &Process, group: &'static str, partitions: Vec<PartitionKey>) -> Self {
-        let (connections, group) = (Connections::new(process), GroupId(group.into()));
-        let (coordinator, member_id) = (String::new(), StrBytes::new());
+        let connections = Connections::new(process);
+        let group = GroupId(group.into());
+        let coordinator = String::new();
+        let member_id = StrBytes::new();
         Self { connections, group, partitions, coordinator, member_id, instance_id: None, generation: -1 }
     }
 

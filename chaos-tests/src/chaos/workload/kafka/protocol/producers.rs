@@ -108,7 +108,8 @@ async fn produce(process: &Process, (compression, delivery_timeout): Settings, s
 /// Requests a producer ID until there is one, or until the process is told to stop.
 async fn producer_id(process: &Process, router: &mut Router<ProduceRequest>) -> Result<Option<i64>, Error> {
     while !process.is_stopped() {
-        let (broker, request) = (router.any_broker(), InitProducerIdRequest::default().with_transactional_id(None));
+        let broker = router.any_broker();
+        let request = InitProducerIdRequest::default().with_transactional_id(None);
         let response = router.connections.call(&broker, request).await;
         match response.and_then(|response| check(response.error_code).map(|()| response.producer_id.0)) {
             Ok(id) => return Ok(Some(id)),
@@ -170,8 +171,8 @@ impl Producer<'_> {
         for topic in responses.iter().flat_map(|response| &response.responses) {
             for response in &topic.partition_responses {
                 let partition = topics::key(&topic.name, response.index)?;
-                let (batches, rejected) =
-                    (self.batches.entry(partition).or_default(), rejected.entry(partition).or_default());
+                let batches = self.batches.entry(partition).or_default();
+                let rejected = rejected.entry(partition).or_default();
                 let Err(error) = check(response.error_code) else {
                     batches.acknowledge(self.process, *rejected, response.base_offset)?;
                     continue;

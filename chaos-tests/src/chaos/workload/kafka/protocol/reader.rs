@@ -51,7 +51,8 @@ impl Reader {
     /// Replaces the assigned partitions and their positions.
     pub(super) fn assign(&mut self, positions: BTreeMap<PartitionKey, u64>) {
         self.router.cancel();
-        (self.positions, self.next) = (positions, BTreeMap::new());
+        self.positions = positions;
+        self.next = BTreeMap::new();
     }
 
     /// Assigns a partition, or changes the position in one for which the last poll returned records. Others may have a

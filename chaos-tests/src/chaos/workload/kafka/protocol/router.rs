@@ -117,7 +117,8 @@ impl<R: Request<Response: Send> + Send + 'static> Router<R> {
             }
         }
         for (broker, partitions) in ready {
-            let (requests, connections) = (requests(&partitions)?, self.to_leaders.clone());
+            let requests = requests(&partitions)?;
+            let connections = self.to_leaders.clone();
             self.in_flight.insert(broker.clone(), partitions);
             self.tasks.spawn(async move {
                 let mut responses = Vec::new();
@@ -153,7 +154,9 @@ impl<R: Request<Response: Send> + Send + 'static> Router<R> {
 
     /// Abandons all requests in flight.
     pub(super) fn cancel(&mut self) {
-        (self.tasks, self.in_flight, self.is_refreshing) = (JoinSet::new(), BTreeMap::new(), false);
+        self.tasks = JoinSet::new();
+        self.in_flight = BTreeMap::new();
+        self.is_refreshing = false;
     }
 
     fn handle(&mut self, event: Result<Event<R>, JoinError>) -> Result<Responses<R>, Error> {
@@ -181,7 +184,8 @@ impl<R: Request<Response: Send> + Send + 'static> Router<R> {
         let topic = |topic| MetadataRequestTopic::default().with_name(Some(topics::name(topic)));
         let topics = self.topics.clone().map(topic).collect();
         let request = MetadataRequest::default().with_topics(Some(topics)).with_allow_auto_topic_creation(false);
-        let (broker, connections) = (self.any_broker(), self.connections.clone());
+        let broker = self.any_broker();
+        let connections = self.connections.clone();
         let backoff = std::mem::replace(&mut self.backoff, BACKOFF);
         self.tasks.spawn(async move {
             sleep(backoff).await;

@@ -56,7 +56,9 @@ fn decode(mut batches: Bytes, scan: &mut Scan) -> Result<(), Error> {
         scan.position = offset + 1;
         if !record.control {
             let headers = record.headers.into_iter().map(|(key, value)| Header { key: key.to_string(), value });
-            let (key, value, timestamp_ms) = (record.key, record.value, record.timestamp);
+            let key = record.key;
+            let value = record.value;
+            let timestamp_ms = record.timestamp;
             scan.reads.push((offset, Keyed::decode(&Record { key, value, headers: headers.collect(), timestamp_ms })));
         }
     }

@@ -33,10 +33,13 @@ pub(in crate::chaos::workload) async fn write_streams(mut process: Process) {
 }
 
 async fn write(process: &mut Process) -> Result<(), Error> {
-    let (mut router, mut number) = (Router::of_topics(process, PARTITION.topic..PARTITION.topic + 1), 0);
+    let mut router = Router::of_topics(process, PARTITION.topic..PARTITION.topic + 1);
+    let mut number = 0;
     while process.pause(relaxed(PACE)).await {
         number += 1;
-        let (key, mut begun, mut outcome) = (number % HOT_KEYS, None, Outcome::unseen());
+        let key = number % HOT_KEYS;
+        let mut begun = None;
+        let mut outcome = Outcome::unseen();
         router.send(vec![PARTITION], Duration::ZERO, |_| {
             begun =
                 Some(process.recorder.begin(process.number, PARTITION, plain_append(key, number, Outcome::unseen())));
@@ -80,7 +83,8 @@ fn batch(key: u64, value: Value) -> Result<Bytes, Error> {
         value: Some(value.encode_short()),
         headers: Default::default(),
     };
-    let (mut bytes, options) = (BytesMut::new(), RecordEncodeOptions { version: 2, compression: Compression::Lz4 });
+    let mut bytes = BytesMut::new();
+    let options = RecordEncodeOptions { version: 2, compression: Compression::Lz4 };
     RecordBatchEncoder::encode(&mut bytes, [&record], &options).map_err(Error::protocol)?;
     Ok(bytes.freeze())
 }

@@ -19,11 +19,13 @@ impl Client {
 #[test]
 fn a_lost_partition_can_be_committed_only_at_the_current_epoch() {
     let mut coordinator = Coordinator::new();
-    let (mut one, mut other) = (Client::new("one"), Client::new("other"));
+    let mut one = Client::new("one");
+    let mut other = Client::new("other");
     settle(&mut coordinator, &mut [&mut one]);
     let before = one.clone();
     settle(&mut coordinator, &mut [&mut other, &mut one]);
-    let (lost, kept) = (other.owned[0].index, one.owned[0].index);
+    let lost = other.owned[0].index;
+    let kept = one.owned[0].index;
     assert_eq!(before.commit(&mut coordinator, lost, 1), Err(KafkaRefusal::StaleEpoch));
     assert!(before.commit(&mut coordinator, kept, 1).is_ok(), "it has had this one since then");
     assert!(other.commit(&mut coordinator, lost, 2).is_ok());
@@ -45,7 +47,8 @@ fn a_lost_partition_can_be_committed_only_at_the_current_epoch() {
 #[test]
 fn a_member_still_commits_what_it_gives_up() {
     let mut coordinator = Coordinator::new();
-    let (mut one, mut other) = (Client::new("one"), Client::new("other"));
+    let mut one = Client::new("one");
+    let mut other = Client::new("other");
     settle(&mut coordinator, &mut [&mut one]);
     other.beat(&mut coordinator).unwrap();
     for _ in 0..2 {

@@ -17,7 +17,8 @@ fn a_client_without_an_id_gets_one() {
 #[test]
 fn a_client_whose_epoch_or_partitions_are_not_its_own_joins_again() {
     let mut coordinator = Coordinator::new();
-    let (mut one, mut other) = (Client::new("one"), Client::new("other"));
+    let mut one = Client::new("one");
+    let mut other = Client::new("other");
     settle(&mut coordinator, &mut [&mut one, &mut other]);
     for (epoch, owned) in [(one.epoch + 1, None), (one.epoch, Some(other.owned.clone()))] {
         let wrong = ModernHeartbeat { epoch, owned, ..one.heartbeat() };
@@ -35,7 +36,8 @@ fn a_client_whose_epoch_or_partitions_are_not_its_own_joins_again() {
 #[test]
 fn an_answer_that_was_lost_is_given_again() {
     let mut coordinator = Coordinator::new();
-    let (mut one, mut other) = (Client::new("one"), Client::new("other"));
+    let mut one = Client::new("one");
+    let mut other = Client::new("other");
     settle(&mut coordinator, &mut [&mut one]);
     other.beat(&mut coordinator).unwrap();
     let before = one.clone();
@@ -49,9 +51,11 @@ fn an_answer_that_was_lost_is_given_again() {
 #[test]
 fn a_static_member_that_leaves_for_a_while_finds_its_partitions_again() {
     let mut coordinator = Coordinator::new();
-    let (mut one, mut other) = (Client::named("one", "worker"), Client::new("other"));
+    let mut one = Client::named("one", "worker");
+    let mut other = Client::new("other");
     settle(&mut coordinator, &mut [&mut one, &mut other]);
-    let (had, theirs) = (one.owned.clone(), other.epoch);
+    let had = one.owned.clone();
+    let theirs = other.epoch;
     let mut next = Client::named("next", "worker");
     assert_eq!(next.beat(&mut coordinator), Err(KafkaRefusal::UnreleasedInstance));
     one.leave(&mut coordinator, -2).unwrap();

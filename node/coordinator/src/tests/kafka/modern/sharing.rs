@@ -8,7 +8,8 @@ use super::*;
 #[test]
 fn a_partition_goes_to_the_next_member_once_the_last_one_has_given_it_up() {
     let mut coordinator = Coordinator::new();
-    let (mut one, mut other) = (Client::new("one"), Client::new("other"));
+    let mut one = Client::new("one");
+    let mut other = Client::new("other");
     settle(&mut coordinator, &mut [&mut one]);
     assert_eq!(one.numbers(), [0, 1, 2, 3]);
     other.beat(&mut coordinator).unwrap();
@@ -31,7 +32,8 @@ fn a_partition_goes_to_the_next_member_once_the_last_one_has_given_it_up() {
 #[test]
 fn what_a_member_has_not_taken_yet_is_not_given_up() {
     let mut coordinator = Coordinator::new();
-    let (mut one, mut other) = (Client::new("one"), Client::new("other"));
+    let mut one = Client::new("one");
+    let mut other = Client::new("other");
     one.beat(&mut coordinator).unwrap();
     other.beat(&mut coordinator).unwrap();
     // It was told four partitions, and reports none, as it has not begun with them. It does not know yet that it gets
@@ -47,7 +49,8 @@ fn what_a_member_has_not_taken_yet_is_not_given_up() {
 #[test]
 fn a_member_that_keeps_revoked_partitions_or_is_silent_is_removed() {
     let mut coordinator = Coordinator::new();
-    let (mut one, mut other) = (Client::new("one"), Client::new("other"));
+    let mut one = Client::new("one");
+    let mut other = Client::new("other");
     settle(&mut coordinator, &mut [&mut one]);
     other.beat(&mut coordinator).unwrap();
     let began = coordinator.now;
@@ -112,9 +115,11 @@ fn a_group_does_what_most_members_ask_for() {
 #[test]
 fn members_go_on_under_another_coordinator_also_if_it_has_not_heard_of_their_topics_yet() {
     let mut coordinator = Coordinator::new();
-    let (mut one, mut other) = (Client::new("one"), Client::new("other"));
+    let mut one = Client::new("one");
+    let mut other = Client::new("other");
     settle(&mut coordinator, &mut [&mut one, &mut other]);
-    let (before, topics) = ((one.clone(), other.clone()), coordinator.topics.clone());
+    let before = (one.clone(), other.clone());
+    let topics = coordinator.topics.clone();
     coordinator.topics = Known::default();
     coordinator.hand_over();
     settle(&mut coordinator, &mut [&mut one, &mut other]);

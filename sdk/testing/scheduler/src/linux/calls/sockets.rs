@@ -67,8 +67,8 @@ fn call_with_name(number: i64, fd: c_int, address: SocketAddr) -> c_int {
 unsafe fn call_for_name(number: i64, fd: c_int, to: *mut sockaddr, size: *mut socklen_t, flags: c_int) -> c_int {
     // SAFETY: all-zero socket addresses are valid, and at most `*size` bytes are written to `to`.
     unsafe {
-        let (mut name, mut name_size) =
-            ([0_u8; size_of::<libc::sockaddr_storage>()], size_of::<libc::sockaddr_storage>() as socklen_t);
+        let mut name = [0_u8; size_of::<libc::sockaddr_storage>()];
+        let mut name_size = size_of::<libc::sockaddr_storage>() as socklen_t;
         let arguments = [fd.into(), name.as_mut_ptr() as i64, (&raw mut name_size) as i64, flags.into(), 0, 0];
         let result = kernel::syscall(number, arguments) as c_int;
         if result < 0 || to.is_null() {
@@ -77,15 +77,18 @@ unsafe fn call_for_name(number: i64, fd: c_int, to: *mut sockaddr, size: *mut so
         let name = &name[..name.len().min(name_size as usize)];
         let text = name.get(mem::offset_of!(sockaddr_un, sun_path)..).and_then(|path| str::from_utf8(path).ok());
         let address = text.and_then(|text| text.strip_prefix("\0scheduler/")?.rsplit('/').next()?.parse().ok());
-        let (mut v4, mut v6): (sockaddr_in, sockaddr_in6) = (mem::zeroed(), mem::zeroed());
+        let mut v4: sockaddr_in = mem::zeroed();
+        let mut v6: sockaddr_in6 = mem::zeroed();
         let bytes = match address {
             Some(SocketAddr::V4(address)) => {
-                (v4.sin_family, v4.sin_port) = (libc::AF_INET as _, address.port().to_be());
+                v4.sin_family = libc::AF_INET as _;
+                v4.sin_port = address.port().to_be();
                 v4.sin_addr.s_addr = u32::from_ne_bytes(address.ip().octets());
                 slice::from_raw_parts((&raw const v4).cast(), size_of_val(&v4))
             }
             Some(SocketAddr::V6(address)) => {
-                (v6.sin6_family, v6.sin6_port) = (libc::AF_INET6 as _, address.port().to_be());
+                v6.sin6_family = libc::AF_INET6 as _;
+                v6.sin6_port = address.port().to_be();
                 v6.sin6_addr.s6_addr = address.ip().octets();
                 slice::from_raw_parts((&raw const v6).cast(), size_of_val(&v6))
             }

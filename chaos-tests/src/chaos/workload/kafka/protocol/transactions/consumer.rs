@@ -72,7 +72,8 @@ impl Consumer {
                     return false;
                 }
             }
-            (self.assigned, self.positions) = (None, None);
+            self.assigned = None;
+            self.positions = None;
         }
         false
     }

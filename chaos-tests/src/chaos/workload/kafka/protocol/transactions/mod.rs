@@ -49,7 +49,8 @@ pub(in crate::chaos::workload) struct TransactionalClient {
 
 impl TransactionalClient {
     pub(in crate::chaos::workload) fn new(process: &Process, is_old: bool) -> Self {
-        let (transport, consumer) = (Transport::new(process, is_old), (!is_old).then(|| Consumer::new(process)));
+        let transport = Transport::new(process, is_old);
+        let consumer = (!is_old).then(|| Consumer::new(process));
         let producer = Producer { id: ProducerId(-1), epoch: -1 };
         Self {
             process: process.clone(),
@@ -63,7 +64,8 @@ impl TransactionalClient {
 
     /// Takes all steps before the end. Returns false if the transaction has to be aborted.
     async fn steps(&mut self, script: &mut Script) -> Result<bool, Error> {
-        let (mut added, mut positions) = (Vec::new(), BTreeMap::new());
+        let mut added = Vec::new();
+        let mut positions = BTreeMap::new();
         for step in script.steps.clone() {
             match (step, &mut self.consumer) {
                 (Step::Send(index), _) => {

@@ -44,7 +44,8 @@ impl TransactionalClient {
         }
         let response = self.transport.call(To::Coordinator, request, |response| response.error_code).await?;
         self.producer = Producer { id: response.producer_id, epoch: response.producer_epoch };
-        (self.sequences, self.is_unresolved) = (BTreeMap::new(), false);
+        self.sequences = BTreeMap::new();
+        self.is_unresolved = false;
         Ok(())
     }
 
@@ -84,8 +85,8 @@ impl TransactionalClient {
             value: record.value,
             headers: Default::default(),
         };
-        let (mut bytes, options) =
-            (BytesMut::new(), RecordEncodeOptions { version: 2, compression: Compression::None });
+        let mut bytes = BytesMut::new();
+        let options = RecordEncodeOptions { version: 2, compression: Compression::None };
         RecordBatchEncoder::encode(&mut bytes, &[record], &options).map_err(Error::protocol)?;
         let data = PartitionProduceData::default().with_index(index.cast_signed()).with_records(Some(bytes.freeze()));
         let topic = TopicProduceData::default().with_name(topics::name(LEDGER)).with_partition_data(vec![data]);

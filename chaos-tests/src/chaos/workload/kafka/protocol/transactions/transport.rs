@@ -71,7 +71,9 @@ impl Transport {
     }
 
     pub(super) fn set_id(&mut self, id: String) {
-        (self.id, self.coordinators[0].1, self.has_lost_request) = (TransactionalId(id.into()), None, false);
+        self.id = TransactionalId(id.into());
+        self.coordinators[0].1 = None;
+        self.has_lost_request = false;
     }
 
     /// Sends a request until `code` finds no retriable error in its response, or the time is up.
