@@ -45,7 +45,7 @@ impl Needs {
     pub fn has_lost_released(&self) -> bool {
         let object = self.chunk_error.as_ref().and_then(ArchiveError::object);
         let end = self.track.chain.released_end();
-        end.offset > self.track.start_max.1
+        end.offset > self.track.start_max.offset
             && self.chunks.iter().any(|chunk| chunk.name.index < end.index && object == Some(&chunk.url()))
     }
 

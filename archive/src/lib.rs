@@ -30,7 +30,7 @@ pub use pace::Pace;
 pub use pack::{Piece, Pieces, Tail, Track};
 pub use point::{Contents, PointName, Snapshot};
 pub use quorate_archive_format::{
-    Chain, Change, ChunkName, ChunkRef, Format, Hash, OBJECT_BYTES_MAX, Owner, Position, Times,
+    Chain, Change, ChunkName, ChunkRef, Format, Hash, OBJECT_BYTES_MAX, Owner, Position, StartMax, Times,
 };
 pub use reader::{Reader, Seek, StoredBlock};
 pub use store::{Archive, ArchiveError, MARKER, Operation, Store, Traffic};
@@ -52,7 +52,7 @@ mod tests {
     /// The layout cannot distinguish these two numbers.
     #[test]
     fn the_start_of_a_track_is_a_log_index_and_then_an_offset() {
-        let track = crate::Track { start_max: (5, 9), ..quorate_layout::samples().remove(0) };
+        let track = crate::Track { start_max: (5, 9).into(), ..quorate_layout::samples().remove(0) };
         let chunk = crate::ChunkName { index: 5, offset: 9, ..quorate_layout::samples().remove(0) };
         assert!(track.needs_nothing_before(chunk));
     }

@@ -131,7 +131,8 @@ impl Archives {
         let Some((last, _)) = chain.released else { return Ok(Default::default()) };
         let mut places = self.places(Owner { cluster: own.cluster, partition }, &chain.origins);
         places.rotate_left(1);
-        let track = Track { chain: chain.clone(), start_max: (u64::MAX, log_start_offset), ..Track::default() };
+        let start_max = crate::StartMax { index: u64::MAX, offset: log_start_offset };
+        let track = Track { chain: chain.clone(), start_max, ..Track::default() };
         let mut chunks = follow(&places, last.name, None, track.first_needed()).await?.complete()?;
         chunks.retain(|chunk| (chunk.place.archive.cluster, chunk.place.partition) != (own.cluster, partition));
         let copies = own.list(&directory_of(partition), "").await?;

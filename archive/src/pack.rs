@@ -12,7 +12,7 @@ use quorate_cluster_config::NodeId;
 use quorate_log_engine::Frame;
 use serde::{Deserialize, Serialize};
 
-use crate::{Archive, ArchiveError, Chain, ChunkName, Position, store::READ_AT_ONCE};
+use crate::{Archive, ArchiveError, Chain, ChunkName, Position, StartMax, store::READ_AT_ONCE};
 
 pub(crate) const PACKS: &str = "packs";
 /// One request reads several pieces, unless they are further apart or larger than this.
@@ -29,15 +29,14 @@ pub struct Track {
     /// The end of all these entries; log index 0 if the partition is not archived.
     pub end: Position,
     /// The greatest log index and offset at which a log may begin without losing a retained record.
-    pub start_max: (u64, u64),
+    pub start_max: StartMax,
 }
 
 impl Track {
     /// Returns true if a log can begin with this chunk, and no earlier one has a retained record.
     #[must_use]
     pub fn needs_nothing_before(&self, chunk: ChunkName) -> bool {
-        chunk.previous == 0
-            || chunk.has_checkpoint && chunk.index <= self.start_max.0 && chunk.offset <= self.start_max.1
+        chunk.previous == 0 || chunk.has_checkpoint && self.start_max.allows(chunk.index, chunk.offset)
     }
 
     /// Returns a test for the first chunk that a restore needs, which must be given the chunks from the last one backward.
@@ -46,7 +45,7 @@ impl Track {
         let mut has_checkpoint = false;
         move |chunk| {
             has_checkpoint |= self.has_released_all_before(chunk);
-            self.needs_nothing_before(chunk) || has_checkpoint && chunk.offset <= self.start_max.1
+            self.needs_nothing_before(chunk) || has_checkpoint && chunk.offset <= self.start_max.offset
         }
     }
 

@@ -168,8 +168,8 @@ impl<P: FnMut(&Report)> Verifier<'_, P> {
         for track in std::mem::take(&mut known.tracks) {
             // It may have expired before it was copied.
             let copied = known.inherited.take_if(|_| track.chain.origins.is_empty());
-            let copied = copied.filter(|chunk| chunk.name.offset >= track.start_max.1);
-            self.check_chunks(partition, known, (&track, copied), |name| name.offset <= track.start_max.1).await?;
+            let copied = copied.filter(|chunk| chunk.name.offset >= track.start_max.offset);
+            self.check_chunks(partition, known, (&track, copied), |name| name.offset <= track.start_max.offset).await?;
             self.check_chunks(partition, known, (&track, track.chain.last), track.first_needed()).await?;
         }
         Ok(())

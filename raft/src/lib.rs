@@ -54,8 +54,9 @@ pub use metadata::{MetadataError, MetadataReplica, stored_nodes, unsupported_lev
 pub use open::ReplicaOpenError;
 pub use partition::{
     AppendError, AppendKind, AppendTicket, Appended, BatchKeys, CleanerLimits, CompactedRange, CompactionStatus, Cut,
-    Enlisted, EpochEnd, Fetched, KeyCheck, KeyIndexStatus, KeyQuery, KeyRecords, LogRestore, LookupError, Marker,
-    PartitionReplica, PassError, PassReason, PassSummary, ProducerStatus, Retention, Turn, is_due,
+    Enlisted, EpochEnd, Fetched, KeyCheck, KeyIndexStatus, KeyLock, KeyQuery, KeyRecords, LogRestore, LookupError,
+    Marker, PartitionReplica, PassError, PassReason, PassSummary, ProducerStatus, PurgeHolds, RecordKey, Retention,
+    is_due,
 };
 pub use quorate_key_index::KeyIndexes;
 pub use quorate_partition_state::{

@@ -35,6 +35,38 @@ impl From<LogStart> for Position {
     }
 }
 
+/// The greatest log index and offset at which a log may begin without losing an entry that is still needed.
+///
+/// It is stored and sent as a pair, with the index first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "(u64, u64)", into = "(u64, u64)")]
+pub struct StartMax {
+    /// The greatest log index.
+    pub index: u64,
+    /// The greatest offset.
+    pub offset: u64,
+}
+
+impl StartMax {
+    /// Returns true if a log may begin at this log index and offset.
+    #[must_use]
+    pub fn allows(self, index: u64, offset: u64) -> bool {
+        index <= self.index && offset <= self.offset
+    }
+}
+
+impl From<(u64, u64)> for StartMax {
+    fn from((index, offset): (u64, u64)) -> Self {
+        Self { index, offset }
+    }
+}
+
+impl From<StartMax> for (u64, u64) {
+    fn from(StartMax { index, offset }: StartMax) -> Self {
+        (index, offset)
+    }
+}
+
 /// A partition of a cluster. Its chunks have a directory of their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Owner {

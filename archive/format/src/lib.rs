@@ -6,7 +6,7 @@ mod chain;
 mod chunk_name;
 mod encoding;
 
-pub use chain::{Chain, Change, Owner, Position};
+pub use chain::{Chain, Change, Owner, Position, StartMax};
 pub use chunk_name::{ChunkName, ChunkRef, Times};
 pub use encoding::{
     Format, Hash, OBJECT_BYTES_MAX, Part, UNSUPPORTED, entries, name_of, numbers_of, put_entries, seal, unseal,

@@ -147,9 +147,10 @@ pub async fn index_info(session: &ClientSession, id: PartitionId, deadline: Inst
         state.topic(id.topic).is_some_and(|topic| session.access.on_topic(&state, topic) >= TopicAccess::Read);
     let shown = |key: Bytes| key.slice(..if may_read { key.len().min(SHOWN_KEY_BYTES_MAX) } else { 0 });
     let misplaced = match status.misplaced {
-        Some(offset) => {
-            Some((offset, replica.key_at(offset).await.map_err(unreadable)?.map(shown).unwrap_or_default()))
-        }
+        Some(offset) => Some((
+            offset,
+            replica.key_at(offset).await.map_err(unreadable)?.map(|record| shown(record.key)).unwrap_or_default(),
+        )),
         None => None,
     };
     let log_start_offset = replica.log_start_offset();

@@ -7,6 +7,7 @@ use alloc::{sync::Arc, vec::Vec};
 use core::ops::Range;
 
 use bytes::Bytes;
+use quorate_archive_format::StartMax;
 use quorate_log_engine::LogStart;
 use serde::{Deserialize, Serialize};
 
@@ -241,19 +242,12 @@ impl Compaction {
         self.runs_with_records(offset).next().is_some()
     }
 
-    /// Returns a test for a segment, given its first log index and offset: true if no retained record is read from an
-    /// entry before it.
-    pub fn may_start_at(&self, log_start_offset: u64) -> impl Fn(u64, u64) -> bool + use<> {
-        let (index_max, offset_max) = self.start_max(log_start_offset);
-        move |index, offset| offset <= offset_max && index <= index_max
-    }
-
-    /// The greatest log index and offset that [`may_start_at`](Self::may_start_at) accepts.
-    pub fn start_max(&self, log_start_offset: u64) -> (u64, u64) {
+    /// Returns the latest start of a log that has all entries from which retained records are read.
+    pub fn start_max(&self, log_start_offset: u64) -> StartMax {
         let first_index = self.runs_with_records(log_start_offset).map(|run| run.first_index).min();
         #[cfg(feature = "planted-bugs")]
         let first_index = first_index.filter(|_| !quorate_planted_bugs::PlantedBug::PurgePassesRun.is_planted());
-        (first_index.unwrap_or(u64::MAX), log_start_offset.max(self.copied_to()))
+        StartMax { index: first_index.unwrap_or(u64::MAX), offset: log_start_offset.max(self.copied_to()) }
     }
 
     /// The offsets whose records would be read from entries before `start`. A replica lacks them from the installation

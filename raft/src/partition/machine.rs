@@ -66,14 +66,14 @@ impl Committed {
     /// Returns a test for a segment, given its first log index and offset: true if no retained record is read from this
     /// replica's entries before it. This is the only rule for what may be purged.
     pub(super) fn may_start_at(&self) -> impl Fn(u64, u64) -> bool + use<> {
-        let is_obsolete = self.compaction.may_start_at(self.log_start_offset);
+        let start_max = self.compaction.start_max(self.log_start_offset);
         let released = self.chain.released_end().index;
         #[cfg(feature = "planted-bugs")]
         let released = match quorate_planted_bugs::PlantedBug::PurgeBeforeArchived.is_planted() {
             true if released > 0 => self.end_index,
             _ => released,
         };
-        move |index, offset| index <= released || is_obsolete(index, offset)
+        move |index, offset| index <= released || start_max.allows(index, offset)
     }
 
     /// The first retained offset that an open transaction holds back.

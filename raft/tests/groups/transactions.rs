@@ -23,7 +23,7 @@ async fn enlist(replica: &PartitionReplica, number: u64, meanwhile: impl Future<
         meanwhile.await;
         Ok::<_, Infallible>(number)
     };
-    replica.enlist(&TransactionalId::parse("id").unwrap(), (number as i64, 0), ask).await.unwrap()
+    replica.enlist(&TransactionalId::parse("id").unwrap(), number as i64, 0, ask).await.unwrap()
 }
 
 /// Writes one record in the transaction with this number, which is also its producer.

@@ -44,9 +44,9 @@ pub(super) async fn time_warning(
 
 /// Returns true if the track is the beginning of a new chain that lacks retained records. Partial points of older builds have these.
 fn is_half_copy(needs: &Needs) -> bool {
-    let (index, offset) = needs.track.start_max;
+    let start_max = needs.track.start_max;
     needs.track.chain.released.is_none()
-        && needs.chunks.first().is_some_and(|first| first.name.index > index || first.name.offset > offset)
+        && needs.chunks.first().is_some_and(|first| !start_max.allows(first.name.index, first.name.offset))
 }
 
 /// Describes the restore of some topics. Also returns the reasons why some of them cannot be restored, for which

@@ -171,7 +171,9 @@ impl ArchiveService {
             self.uploading.try_lock().map_err(|_| format!("node {node} is still busy with an earlier round"))?;
         archive.marker().await.map_err(|error| format!("node {node}: {error}"))?;
         self.check_access(member, false, Enough::One).await.map_err(|why| format!("node {node}: {why}"))?;
-        jobs.iter().flat_map(|job| find(member, job.partition)).for_each(|replica| replica.hold_purges(UPLOAD_TIMEOUT));
+        jobs.iter()
+            .flat_map(|job| find(member, job.partition))
+            .for_each(|replica| replica.holds().keep_cut(UPLOAD_TIMEOUT));
         // Partitions take turns, so that a large backlog starves none.
         jobs.shuffle(&mut rand::rng());
         let bytes = jobs.iter().map(|job| job.estimate_bytes(member)).sum();
@@ -192,8 +194,8 @@ impl ArchiveService {
         let errors = join_all((0..UPLOADED_AT_ONCE).map(|_| uploader.work(until))).await;
         let error = errors.into_iter().flatten().next().or(uploader.pack().await.err());
         for replica in uploader.jobs.lock().iter().flat_map(|job| find(member, job.partition)) {
-            replica.hold_purges(Duration::ZERO);
-            replica.hold_passes(UPLOAD_TIMEOUT);
+            replica.holds().keep_cut(Duration::ZERO);
+            replica.holds().postpone_passes(UPLOAD_TIMEOUT);
         }
         Ok(Response::Uploaded(uploader.tracks.into_inner(), error.map(|why| format!("node {node}: {why}"))))
     }
@@ -224,8 +226,8 @@ impl Uploader<'_> {
                 // Entries that the cut does not need may be purged at any time.
                 Err(_) if replica.log_start() != start => self.jobs.lock().push_back(job),
                 ended => {
-                    replica.hold_purges(Duration::ZERO);
-                    replica.hold_passes(Duration::ZERO);
+                    replica.holds().keep_cut(Duration::ZERO);
+                    replica.holds().postpone_passes(Duration::ZERO);
                     error = error.or(ended.err().map(|why| format!("partition {}: {why}", job.partition)));
                 }
             }
@@ -269,8 +271,7 @@ impl Uploader<'_> {
             return Ok(None);
         }
         // An entry after the cut may have allowed a purge. A chain that begins there would lack records of this point.
-        let begins_too_late =
-            chain.last.is_none() && (chain.end.index > cut.start_max.0 || chain.end.offset > cut.start_max.1);
+        let begins_too_late = chain.last.is_none() && !cut.start_max.allows(chain.end.index, chain.end.offset);
         if begins_too_late || !replica.continues(cut.end) || chain.end.index > cut.end.index {
             return Err("its log has changed during the round".to_owned());
         }

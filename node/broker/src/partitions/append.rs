@@ -14,7 +14,7 @@ use quorate_node_cluster::{
     budget::{Claim, ClientBudget, Ticket},
 };
 use quorate_protocol::{ApiError, ErrorCode, KEYS_SINCE, ProduceRequest, ProducerEpoch, is_key};
-use quorate_raft::{AppendKind, AppendTicket, Appended, Enlisted, PartitionReplica, ProposeError, Turn};
+use quorate_raft::{AppendKind, AppendTicket, Appended, Enlisted, KeyLock, PartitionReplica, ProposeError};
 use quorate_record::{
     BatchHeader, BatchLimits, validate, validate_of_kafka, validate_transactional, with_log_append_time,
 };
@@ -328,10 +328,10 @@ impl Checked {
             kind = AppendKind::Transactional { enlisted, is_from_kafka: matches!(self.author, Author::Kafka(_)) };
             until = Instant::now() + ADMISSION_MAX;
         }
-        let turn = match validated {
-            Ok(keys) => {
-                Ok(timeout_at(until, self.replica.turn(keys.hashes)).await.map_err(|_| overloaded(self.partition))?)
-            }
+        let key_lock = match validated {
+            Ok(keys) => Ok(timeout_at(until, self.replica.lock_keys(keys.hashes))
+                .await
+                .map_err(|_| overloaded(self.partition))?),
             Err(rejection) => Err(rejection),
         };
         let time_ms = self.replica.now_ms();
@@ -344,8 +344,8 @@ impl Checked {
         let arrived = self.arrived;
         let timeout = self.request.timeout.min(RESPONSE_WAIT_MAX);
         let background = self.background.clone();
-        let ticket = match turn {
-            Ok(turn) => self.submit(kind, turn, time_ms, until).await?,
+        let ticket = match key_lock {
+            Ok(key_lock) => self.submit(kind, key_lock, time_ms, until).await?,
             // Options, clocks and builds change, so an earlier attempt may have passed the same checks.
             Err(rejection) => AppendTicket::Known(Ok(self.earlier_attempt(kind).await?.ok_or(rejection)?)),
         };
@@ -359,7 +359,7 @@ impl Checked {
             let enlistment = service.enlist(member, writer, producer, self.partition).await?;
             enlistment.map(|enlistment| enlistment.number).map_err(AppendRejection::Transaction)
         };
-        match self.replica.enlist(&writer.id, (producer.id, producer.epoch), ask).await? {
+        match self.replica.enlist(&writer.id, producer.id, producer.epoch, ask).await? {
             Some(enlisted) if self.term.is_none_or(|term| term == enlisted.term()) => Ok(enlisted),
             _ => Err(ApiError::new(
                 ErrorCode::Overloaded,
@@ -406,7 +406,7 @@ impl Checked {
     async fn submit(
         self,
         kind: AppendKind,
-        turn: Turn,
+        key_lock: KeyLock,
         time_ms: i64,
         until: Instant,
     ) -> Result<AppendTicket, ApiError> {
@@ -415,7 +415,7 @@ impl Checked {
         if rules.has_append_times {
             batch = with_log_append_time(&batch, time_ms);
         }
-        let bytes = Arc::new((bytes, turn, place));
+        let bytes = Arc::new((bytes, key_lock, place));
         let holders = Arc::downgrade(&bytes);
         let append = replica.append_at(time_ms, kind, batch, &header, bytes);
         let ticket = {

@@ -52,7 +52,7 @@ fn a_run_replaces_whole_runs_or_follows_the_last_one() {
 #[test]
 fn nothing_is_purged_that_a_retained_record_is_read_from() {
     let state = with_runs(&[(0..10, 50), (10..20, 40), (20..30, 60)]);
-    let allowed = |start, index, offset| state.may_start_at(start)(index, offset);
+    let allowed = |start, index, offset| state.start_max(start).allows(index, offset);
     assert!(allowed(0, 40, 30) && !allowed(0, 41, 30) && !allowed(0, 40, 31));
     assert!(!allowed(19, 41, 30) && allowed(20, 60, 30) && !allowed(20, 61, 30) && allowed(35, 999, 35));
     let missing = state.missing(0, LogStart { index: 45, term: 1, offset: 33 });

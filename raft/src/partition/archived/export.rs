@@ -1,12 +1,11 @@
 //! The reads and changes with which the leader copies committed entries to the archive.
 
-use std::{ops::Range, sync::Arc, time::Duration};
+use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
-use quorate_archive::{Chain, Change, Pace, Position};
+use quorate_archive::{Chain, Change, Pace, Position, StartMax};
 use quorate_log_engine::{BackgroundWork, Frame, FrameKind, ReadStart};
 use quorate_partition_state::{Outcome, entries::encode};
-use tokio::time::Instant;
 
 use crate::{
     background::yield_to_appends,
@@ -18,8 +17,6 @@ use crate::{
 
 /// The bytes per read of the log.
 const READ_BYTES: usize = 1 << 20;
-/// The time for which the entries of a cut are kept, unless their upload begins.
-const CUT_HELD_FOR: Duration = Duration::from_secs(5);
 
 /// The committed state of a partition at one moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -27,7 +24,7 @@ pub struct Cut {
     /// The end of its entries. Changes of the chain wait for other entries, so that an idle partition uploads nothing.
     pub end: Position,
     /// The greatest log index and offset at which a log may begin without losing a retained record.
-    pub start_max: (u64, u64),
+    pub start_max: StartMax,
     /// One past the log index of the last change of its chain.
     pub chain_changed_at: u64,
 }
@@ -55,8 +52,10 @@ impl PartitionReplica {
     /// # Errors
     /// When the log was purged meanwhile.
     pub fn cut_applied(&self) -> Result<Cut, ProposeError> {
-        // Locked first, so that a purge for a later state finds the hold.
-        let mut hold = self.upload_hold.lock();
+        self.holds.hold_cut(|| self.unheld_cut().map(|cut| (cut, cut.start_max)))
+    }
+
+    fn unheld_cut(&self) -> Result<Cut, ProposeError> {
         let log = self.raft.store().log();
         let committed = self.machine.now();
         let changes = &committed.chain.changed_at;
@@ -72,7 +71,6 @@ impl PartitionReplica {
             .term_of(index.saturating_sub(1))
             .ok_or_else(|| ProposeError::Unknown("the log was purged".to_owned()))?;
         let start_max = committed.compaction.start_max(committed.log_start_offset);
-        hold.start_max = Some((start_max, Instant::now() + CUT_HELD_FOR));
         Ok(Cut { end: Position { index, term, offset }, start_max, chain_changed_at: changes.end })
     }
 

@@ -277,7 +277,7 @@ impl PartitionReplica {
         let due_since = self.cleaner.lock().due_since;
         let has_waited =
             due_since.is_some_and(|since| self.clock.instant().saturating_duration_since(since) > POSTPONED_MAX);
-        if plan.reason >= PassReason::MaxLag && !has_waited && self.is_upload_behind() {
+        if plan.reason >= PassReason::MaxLag && !has_waited && self.holds.are_passes_postponed() {
             return Err(PassError::Postponed);
         }
         if plan.reason > PassReason::MaxLag && !has_waited && !pass.wait_for_followers().await? {

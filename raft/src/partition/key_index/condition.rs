@@ -1,25 +1,22 @@
 //! The leader's check of a condition on the last record of a key.
 //!
 //! The log does not store the condition. The check holds for the entry because only this replica appends in its term, the
-//! proposal is bound to that term, and the batch's turn keeps other batches with the key from coming in between.
+//! proposal is bound to that term, and the batch's key lock keeps other batches with the key from coming in between.
 
-use std::{
-    ops::Range,
-    sync::atomic::Ordering::{Acquire, Release},
-};
+use std::ops::Range;
 
 use bytes::Bytes;
-use quorate_log_engine::{Frame, FrameKind};
+use quorate_log_engine::FrameKind;
 use quorate_partition_state::{Append, Outcome};
-use quorate_record::{BatchHeader, for_each_key, hash_of_key};
+use quorate_record::{BatchHeader, hash_of_key};
 
-use super::Turn;
+use super::KeyLock;
 use crate::{
     cold_reads::FetchError,
     partition::{
         Appended, LookupError, PartitionReplica,
         machine::Committed,
-        read::{Found, KeyView, StoredBatch},
+        read::{Found, KeyView},
     },
 };
 
@@ -29,8 +26,13 @@ use quorate_planted_bugs::PlantedBug;
 /// The result of [`PartitionReplica::check_key`].
 #[derive(Debug)]
 pub enum KeyCheck {
-    /// The condition holds. The batch must be appended in this term, with this turn.
-    Holds(u64, Turn),
+    /// The condition holds.
+    Holds {
+        /// The term in which the batch must be appended.
+        term: u64,
+        /// The lock with which it must be appended.
+        lock: KeyLock,
+    },
     /// An earlier attempt has appended the batch.
     Duplicate(Appended),
     /// The condition does not hold: the key has its last record at this offset, or has none.
@@ -57,16 +59,16 @@ impl PartitionReplica {
     ) -> Result<KeyCheck, LookupError> {
         loop {
             let term = self.term();
-            let is_settled = self.turns.settled_term.load(Acquire) == term;
+            let is_settled = self.key_locks.cover_term(term);
             #[cfg(feature = "planted-bugs")]
             let is_settled = is_settled || PlantedBug::ConditionNotBoundToTerm.is_planted();
             if !is_settled {
                 self.raft.linearize().await?;
-                self.turns.settled_term.store(term, Release);
+                self.key_locks.note_settled(term);
             }
-            // Plain batches with the key would wait behind the turn while the index is being built.
+            // Plain batches with the key would wait behind the lock while the index is being built.
             self.view_key(&self.machine.now(), partitions, key).await?;
-            let turn = self.turns.conditional(hash_of_key(key)).await;
+            let lock = self.key_locks.conditional(hash_of_key(key)).await;
             // Retries first: the condition of an append that has succeeded is no longer true.
             let known = self.known_by_key(batch);
             #[cfg(feature = "planted-bugs")]
@@ -82,9 +84,9 @@ impl PartitionReplica {
                     break checked?;
                 }
             };
-            let Some(rejection) = rejection else { return Ok(KeyCheck::Holds(term, turn)) };
+            let Some(rejection) = rejection else { return Ok(KeyCheck::Holds { term, lock }) };
             // An open transaction may have more batches with the key.
-            drop(turn);
+            drop(lock);
             match rejection {
                 Rejection::Duplicate(appended) => return Ok(KeyCheck::Duplicate(appended)),
                 Rejection::Fails(last_offset) => {
@@ -106,19 +108,7 @@ impl PartitionReplica {
 
     /// Returns true if the record at a committed offset can be read from the disk, and has no value.
     pub async fn is_tombstone(&self, offset: u64) -> bool {
-        if self.is_only_archived(offset) {
-            return false;
-        }
-        let find = move |frames: &[Frame]| {
-            let mut found = false;
-            if let Some(Ok(batch)) = frames.first().cloned().map(StoredBatch::of_frame) {
-                drop(for_each_key(&batch.bytes, |at, _, is_tombstone| {
-                    found |= is_tombstone && at == offset.cast_signed()
-                }));
-            }
-            found
-        };
-        self.decode(self.read(offset, 1).await.unwrap_or_default(), find).await.unwrap_or_default()
+        !self.is_only_archived(offset) && self.key_at(offset).await.ok().flatten().is_some_and(|key| key.is_tombstone)
     }
 
     async fn transactions_changed(&self, since: &Committed) {

@@ -3,13 +3,14 @@
 use std::{io, sync::Arc};
 
 use bytes::Bytes;
-use quorate_cluster_config::GroupId;
-use quorate_key_index::{Addition, IndexFile, KeyIndex, Row};
+use quorate_cluster_config::{GroupId, ReplicaId};
+use quorate_key_index::{Addition, IndexFile, KeyIndex, KeyIndexes, Row};
 use quorate_log_engine::Frame;
 use quorate_record::{BatchHeader, Codec, for_each_key, partition_of_key};
+use tokio::sync::Mutex;
 
 use crate::{
-    cold_reads::FetchError,
+    cold_reads::{ColdReads, FetchError},
     partition::{Fetched, PartitionReplica},
 };
 
@@ -35,15 +36,79 @@ pub struct KeyIndexStatus {
     pub misplaced: Option<u64>,
 }
 
+/// The key index of one replica, which is opened when it is first needed.
+///
+/// Invariants: only committed records are indexed, so a truncation of the log never affects the index. At most one
+/// index of the replica is in use: its predecessor is retired before it is opened.
+///
+/// Lock order: `current` and `indexing` are never held together. Both are held across reads from the disk.
+#[derive(Debug)]
+pub(in crate::partition) struct KeyIndexer {
+    /// The directory and the memory that all indexes of the node share.
+    shared: Arc<KeyIndexes>,
+    current: Mutex<Option<Arc<KeyIndex>>>,
+    /// Held while records are indexed, so that no two tasks read the same ones.
+    indexing: Mutex<()>,
+}
+
+impl KeyIndexer {
+    pub(in crate::partition) fn new(shared: Arc<KeyIndexes>) -> Self {
+        Self { shared, current: Mutex::default(), indexing: Mutex::default() }
+    }
+
+    /// Returns the index. Opens it at the first call, and begins a new one if it is damaged.
+    async fn open(&self, replica: ReplicaId, partitions: u32, disk: &ColdReads) -> Result<Arc<KeyIndex>, FetchError> {
+        let mut current = self.current.lock().await;
+        let is_usable = |index: &&Arc<KeyIndex>| !index.is_retired() && index.owner.partitions == partitions;
+        if let Some(index) = current.as_ref().filter(is_usable) {
+            return Ok(index.clone());
+        }
+        let is_rebuilt = current.is_some();
+        if let Some(outdated) = &*current {
+            outdated.retire();
+        }
+        let shared = self.shared.clone();
+        let opened = disk.blocking(move || KeyIndex::open(shared, replica, partitions, is_rebuilt)).await?;
+        Ok(current.insert(Arc::new(opened.map_err(unusable)?)).clone())
+    }
+
+    /// Returns the index if it is open and usable.
+    pub(super) async fn if_open(&self) -> Option<Arc<KeyIndex>> {
+        self.current.lock().await.clone().filter(|index| !index.is_retired())
+    }
+
+    async fn close(&self) {
+        if let Some(index) = self.current.lock().await.take() {
+            index.retire();
+        }
+    }
+}
+
+/// The key of a record, and whether the record deletes it.
+#[derive(Debug)]
+pub struct RecordKey {
+    /// The key.
+    pub key: Bytes,
+    /// True if the record has no value.
+    pub is_tombstone: bool,
+}
+
 pub(in crate::partition) fn unusable(error: io::Error) -> FetchError {
     FetchError::BrokenOff(format!("the key index is unusable: {error}"))
 }
 
 /// Calls `visit` with the offset and the key of each record that has one. Records that no reader can decode have none.
 pub(in crate::partition) fn for_each_key_of(frame: &Frame, mut visit: impl FnMut(u64, &[u8])) {
+    for_each_keyed_record(frame, |offset, key, _| visit(offset, key));
+}
+
+/// As [`for_each_key_of`], and also passes whether the record is a tombstone.
+fn for_each_keyed_record(frame: &Frame, mut visit: impl FnMut(u64, &[u8], bool)) {
     let Some((stamp, header)) = frame.stamp.zip(BatchHeader::parse(&frame.payload).ok()) else { return };
-    drop(for_each_key(&frame.payload, |offset, key, _| {
-        key.into_iter().for_each(|key| visit(stamp.base_offset + offset.abs_diff(header.base_offset), key));
+    drop(for_each_key(&frame.payload, |offset, key, is_tombstone| {
+        if let Some(key) = key {
+            visit(stamp.base_offset + offset.abs_diff(header.base_offset), key, is_tombstone);
+        }
     }));
 }
 
@@ -67,7 +132,7 @@ impl PartitionReplica {
             }
             // An index that is built from the archive may need hours.
             if !self.is_only_archived(index.end().max(self.log_start_offset())) {
-                self.index_hold.renew(index.files_end());
+                self.holds.hold_unindexed(index.files_end());
             }
             if index.end() >= end {
                 return Ok(false);
@@ -89,7 +154,7 @@ impl PartitionReplica {
 
     /// Releases the key index, and leaves its files to [`KeyIndexes::remove_unwanted`](quorate_key_index::KeyIndexes::remove_unwanted).
     pub async fn close_key_index(&self) {
-        self.key_index.lock().await.take().inspect(|index| index.retire());
+        self.key_indexer.close().await;
     }
 
     /// Returns the state of the key index.
@@ -111,35 +176,28 @@ impl PartitionReplica {
     ///
     /// # Errors
     /// If the log cannot be read.
-    pub async fn key_at(&self, offset: u64) -> Result<Option<Bytes>, FetchError> {
+    pub async fn key_at(&self, offset: u64) -> Result<Option<RecordKey>, FetchError> {
         let find = move |frames: &[Frame]| {
             let mut found = None;
             for frame in frames {
-                for_each_key_of(frame, |at, key| found = found.take().or((at == offset).then(|| key.to_vec().into())));
+                for_each_keyed_record(frame, |at, key, is_tombstone| {
+                    if at == offset {
+                        found = Some(RecordKey { key: Bytes::copy_from_slice(key), is_tombstone });
+                    }
+                });
             }
             found
         };
         self.decode(self.read(offset, 1).await?, find).await
     }
 
-    /// Returns the key index. Opens it at the first call, and begins a new one if it is damaged.
     pub(in crate::partition) async fn key_index(&self, partitions: u32) -> Result<Arc<KeyIndex>, FetchError> {
-        let mut current = self.key_index.lock().await;
-        if let Some(index) =
-            current.as_ref().filter(|index| !index.is_retired() && index.owner.partitions == partitions)
-        {
-            return Ok(index.clone());
-        }
-        let is_rebuilt = current.as_ref().inspect(|index| index.retire()).is_some();
-        let shared = self.key_indexes.clone();
-        let replica = self.raft.id();
-        let opened = self.cold_reads.blocking(move || KeyIndex::open(shared, replica, partitions, is_rebuilt)).await?;
-        Ok(current.insert(Arc::new(opened.map_err(unusable)?)).clone())
+        self.key_indexer.open(self.raft.id(), partitions, &self.cold_reads).await
     }
 
     /// Indexes the next batches, unless the index has reached `end`, which must be committed.
     pub(in crate::partition) async fn index_step(&self, index: &Arc<KeyIndex>, end: u64) -> Result<(), FetchError> {
-        let _indexing = self.indexing.lock().await;
+        let _indexing = self.key_indexer.indexing.lock().await;
         if index.is_filled_to(1) {
             self.flush(index, 0).await?;
         }

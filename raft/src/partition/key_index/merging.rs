@@ -23,7 +23,7 @@ impl PartitionReplica {
     /// # Errors
     /// If the log cannot be read, or the index cannot be read or written.
     pub async fn merge_key_index(&self, free_bytes: u64) -> Result<bool, FetchError> {
-        let Some(index) = self.key_index.lock().await.clone().filter(|index| !index.is_retired()) else {
+        let Some(index) = self.key_indexer.if_open().await else {
             return Ok(false);
         };
         let committed = self.machine.now();

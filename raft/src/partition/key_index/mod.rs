@@ -3,14 +3,12 @@
 //! The index is derived from the committed log, and can be deleted at any time. See `docs/internals/key-index.md`.
 
 mod condition;
-mod hold;
 mod indexer;
+mod key_locks;
 mod merging;
-mod turns;
 
 pub use condition::KeyCheck;
-pub(super) use hold::IndexHold;
-pub use indexer::KeyIndexStatus;
-pub(super) use indexer::{for_each_key_of, unusable};
-pub(super) use turns::Turns;
-pub use turns::{BatchKeys, Turn};
+pub use indexer::{KeyIndexStatus, RecordKey};
+pub(super) use indexer::{KeyIndexer, for_each_key_of, unusable};
+pub(super) use key_locks::KeyLocks;
+pub use key_locks::{BatchKeys, KeyLock};

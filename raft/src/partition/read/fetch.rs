@@ -22,7 +22,20 @@ use crate::{
 const TABLES_CACHED: usize = 4;
 
 /// The most recently read tables, by log index.
-pub(in crate::partition) type RunTables = parking_lot::Mutex<VecDeque<(u64, Arc<[Row]>)>>;
+#[derive(Debug, Default)]
+pub(super) struct RunTables(parking_lot::Mutex<VecDeque<(u64, Arc<[Row]>)>>);
+
+impl RunTables {
+    fn get(&self, index: u64) -> Option<Arc<[Row]>> {
+        self.0.lock().iter().find(|(cached, _)| *cached == index).map(|(_, table)| table.clone())
+    }
+
+    fn insert(&self, index: u64, table: Arc<[Row]>) {
+        let mut tables = self.0.lock();
+        tables.truncate(TABLES_CACHED - 1);
+        tables.push_front((index, table));
+    }
+}
 
 /// The result of [`PartitionReplica::read_sparse`].
 #[derive(Clone, Debug, Default)]
@@ -182,8 +195,8 @@ impl PartitionReplica {
     /// Returns the rows of the entries of a run.
     pub(in crate::partition) async fn table(&self, run: &Run) -> Result<Arc<[Row]>, FetchError> {
         let index = run.table_index;
-        if let Some((_, table)) = self.run_tables.lock().iter().find(|(cached, _)| *cached == index) {
-            return Ok(table.clone());
+        if let Some(table) = self.reads.run_tables.get(index) {
+            return Ok(table);
         }
         let frames = self.frames(ReadStart::Index(index), index + 1, 1).await?;
         let frame =
@@ -192,9 +205,7 @@ impl PartitionReplica {
             return Err(FetchError::BrokenOff(format!("entry {index} does not contain the table of a run")));
         };
         let table: Arc<[Row]> = replace.table.into();
-        let mut tables = self.run_tables.lock();
-        tables.truncate(TABLES_CACHED - 1);
-        tables.push_front((index, table.clone()));
+        self.reads.run_tables.insert(index, table.clone());
         Ok(table)
     }
 }

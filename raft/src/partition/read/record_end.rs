@@ -11,7 +11,7 @@ use crate::{
 
 /// The progress of the last search. A gap never gets records, so no search has to read it again.
 #[derive(Clone, Debug, Default)]
-pub(in crate::partition) struct LastGap {
+pub(super) struct LastGap {
     offsets: Range<u64>,
     /// True if the original batch before the gap has committed records.
     follows_records: bool,
@@ -34,7 +34,7 @@ impl PartitionReplica {
     }
 
     async fn record_end_at(&self, committed: &Committed) -> Result<u64, FetchError> {
-        let known = self.last_gap.lock().clone();
+        let known = self.reads.last_gap.lock().clone();
         let stable_end = committed.stable_end();
         let mut end = stable_end;
         while end > committed.first_original() {
@@ -45,7 +45,7 @@ impl PartitionReplica {
             } else {
                 self.hidden_from(committed, end - 1).await?.unwrap_or(end)
             };
-            *self.last_gap.lock() = LastGap { offsets: start..stable_end, follows_records: start == end };
+            *self.reads.last_gap.lock() = LastGap { offsets: start..stable_end, follows_records: start == end };
             if start == end {
                 return Ok(end);
             }

@@ -14,11 +14,28 @@ const PAUSES_MAX: usize = 64;
 
 /// The wait before a consumer's read at `offset`.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::partition) struct ReplayPause {
+struct ReplayPause {
     offset: u64,
     due: Instant,
     /// The pause ends early once this offset is committed. However many consumers share the budget, each can then catch up.
     until_offset: u64,
+}
+
+/// The pauses of the consumers of one partition.
+#[derive(Debug, Default)]
+pub(super) struct ReplayPauses(parking_lot::Mutex<Vec<ReplayPause>>);
+
+impl ReplayPauses {
+    fn add(&self, pause: ReplayPause, now: Instant) {
+        let mut pauses = self.0.lock();
+        pauses.retain(|pause| pause.due > now);
+        pauses.truncate(PAUSES_MAX - 1);
+        pauses.push(pause);
+    }
+
+    fn before(&self, offset: u64) -> Option<ReplayPause> {
+        self.0.lock().iter().find(|pause| pause.offset == offset && pause.due > Instant::now()).copied()
+    }
 }
 
 impl PartitionReplica {
@@ -39,16 +56,12 @@ impl PartitionReplica {
         let Some(due) = self.background().spend(BackgroundWork::Replay, bytes, now) else { return };
         let read_offsets = next_offset.saturating_sub(first.stamp.map_or(next_offset, |stamp| stamp.base_offset));
         let until_offset = self.high_watermark() + read_offsets / 2;
-        let mut pauses = self.replay_pauses.lock();
-        pauses.retain(|pause| pause.due > now);
-        pauses.truncate(PAUSES_MAX - 1);
-        pauses.push(ReplayPause { offset: next_offset, due, until_offset });
+        self.reads.replay_pauses.add(ReplayPause { offset: next_offset, due, until_offset }, now);
     }
 
     /// Returns the pause that a consumer's read at `offset` must wait for, if any.
     pub fn replay_pause(self: &Arc<Self>, offset: u64) -> Option<impl Future<Output = ()> + use<>> {
-        let is_due = |pause: &&ReplayPause| pause.offset == offset && pause.due > Instant::now();
-        let pause = *self.replay_pauses.lock().iter().find(is_due)?;
+        let pause = self.reads.replay_pauses.before(offset)?;
         let replica = self.clone();
         Some(async move { _ = timeout_at(pause.due.into(), replica.wait_for(pause.until_offset)).await })
     }

@@ -20,16 +20,25 @@ pub(in crate::partition) const STORE_WAIT_MAX: Duration = Duration::from_secs(5)
 
 /// A replica's access to the archive.
 #[derive(Debug)]
-pub(in crate::partition) struct Archived {
+pub(super) struct Archived {
     archives: Arc<Archives>,
     cluster: ClusterId,
     reader: OnceLock<Box<Reader>>,
 }
 
 impl Archived {
-    pub(in crate::partition) fn new(environment: &Environment) -> Self {
+    pub(super) fn new(environment: &Environment) -> Self {
         Self { archives: environment.archives.clone(), cluster: environment.cluster, reader: OnceLock::new() }
     }
+}
+
+/// A search by one of the two times that chunks and blocks record.
+struct TimeSearch {
+    time: fn(Times) -> i64,
+    /// The earliest time that matches.
+    least_ms: i64,
+    /// True to find the first match with the greatest time, and false to find the first match.
+    is_greatest: bool,
 }
 
 fn not_found(why: &str) -> FetchError {
@@ -40,7 +49,7 @@ impl PartitionReplica {
     /// Returns the reader, and the released chunks in the current state.
     pub(in crate::partition) async fn released(&self) -> Result<(&Reader, Arc<Chunks>), FetchError> {
         let GroupId::Partition(partition) = self.raft.group_id() else { return Err(not_found("not a partition")) };
-        let Archived { archives, cluster, reader } = &self.archived;
+        let Archived { archives, cluster, reader } = &self.reads.archived;
         let (chain, log_start_offset) = self.chain();
         let reader =
             reader.get_or_init(|| Reader::new(archives.clone(), Owner { cluster: *cluster, partition }).into());
@@ -123,12 +132,11 @@ impl PartitionReplica {
         Ok(frames)
     }
 
-    /// Searches the blocks before `end_index` whose `time` is at least `least_ms`, in order. `search` returns a match with its
-    /// time. With `is_greatest`, the result is the first match with the greatest time.
+    /// Searches the blocks before `end_index` that may have a match, in order. `search` returns a match with its time.
     async fn search_released<T: Send + 'static>(
         &self,
         end_index: u64,
-        (time, mut least_ms, is_greatest): (fn(Times) -> i64, i64, bool),
+        TimeSearch { time, mut least_ms, is_greatest }: TimeSearch,
         search: impl Fn(&[Frame], i64) -> Option<(i64, T)> + Clone + Send + 'static,
     ) -> Result<Option<T>, FetchError> {
         let (reader, chunks) = self.released().await?;
@@ -152,7 +160,10 @@ impl PartitionReplica {
                 let search = search.clone();
                 match self.cold_reads.decode(move || search(&entries, least_ms)).await? {
                     Some((_, found)) if !is_greatest => return Ok(Some(found)),
-                    Some((time_ms, found)) => (best, least_ms) = (Some(found), time_ms.saturating_add(1)),
+                    Some((time_ms, found)) => {
+                        best = Some(found);
+                        least_ms = time_ms.saturating_add(1);
+                    }
                     None => {}
                 }
             }
@@ -194,8 +205,9 @@ impl PartitionReplica {
             select(batches.filter_map(in_batch), wanted).map(|found| (found.timestamp_ms, found))
         };
         let least_ms = if let RecordTime::From(time_ms) = wanted { time_ms.max(0) } else { 0 };
-        let by = (|times: Times| times.timestamp_ms) as fn(Times) -> i64;
-        self.search_released(before.base_index, (by, least_ms, wanted == RecordTime::Greatest), search).await
+        let is_greatest = wanted == RecordTime::Greatest;
+        let by_timestamp = TimeSearch { time: |times| times.timestamp_ms, least_ms, is_greatest };
+        self.search_released(before.base_index, by_timestamp, search).await
     }
 
     /// Finds the first retained batch before a segment whose leader time is at least `time_ms`.
@@ -212,6 +224,7 @@ impl PartitionReplica {
                 entries.iter().filter(|frame| frame.leader_time_ms >= time_ms && frame.next_offset > start);
             late_enough.find_map(|frame| frame.stamp).map(|stamp| (0, stamp.base_offset))
         };
-        self.search_released(before.base_index, (|times| times.leader_ms, time_ms, false), search).await
+        let by_leader_time = TimeSearch { time: |times| times.leader_ms, least_ms: time_ms, is_greatest: false };
+        self.search_released(before.base_index, by_leader_time, search).await
     }
 }

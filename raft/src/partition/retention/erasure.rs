@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use openraft::{EntryPayload, RaftLogReader, async_runtime::watch::WatchReceiver, storage::RaftLogStorage};
 use quorate_partition_state::{PartitionState, Tracker};
-use tokio::{sync::Mutex, task::spawn_blocking};
+use tokio::task::spawn_blocking;
 
 use crate::{
     checkpoint::{Checkpoint, GroupState},
@@ -19,8 +19,13 @@ use crate::{
     types::StoredMembership,
 };
 
-/// A rebuilt checkpoint with its log index, kept until it has been written. Locked for a whole attempt to erase.
-pub(in crate::partition) type RebuiltCheckpoint = Mutex<Option<(u64, Bytes)>>;
+/// A checkpoint that was computed from the log.
+#[derive(Debug)]
+pub(super) struct RebuiltCheckpoint {
+    /// The log index of the entry that follows it.
+    index: u64,
+    state: Bytes,
+}
 
 impl PartitionReplica {
     /// Returns true if no file of this replica's log has an entry before `index`. Otherwise does what is needed to
@@ -29,7 +34,7 @@ impl PartitionReplica {
     /// # Errors
     /// If the log's directory, or entries that are needed to rebuild a checkpoint, cannot be read.
     pub async fn erase_before(self: &Arc<Self>, index: u64) -> io::Result<bool> {
-        let Ok(mut rebuilt) = self.rebuilt_checkpoint.try_lock() else { return Ok(false) };
+        let Ok(mut rebuilt) = self.retention.rebuilt_checkpoint.try_lock() else { return Ok(false) };
         let replica = self.clone();
         if spawn_blocking(move || replica.raft.store().log().erase_before(index)).await?? {
             *rebuilt = None;
@@ -56,12 +61,12 @@ impl PartitionReplica {
         });
         let before = before.await?;
         if !first.checkpointed || before.as_ref().is_none_or(|(at, _)| *at != base_index) {
-            let state = match rebuilt.take().filter(|(at, _)| *at == base_index) {
-                Some((_, state)) => state,
+            let state = match rebuilt.take().filter(|kept| kept.index == base_index) {
+                Some(kept) => kept.state,
                 None => self.rebuild_checkpoint(before, base_index).await?,
             };
             store.log().checkpoint(base_index, state.clone());
-            *rebuilt = Some((base_index, state));
+            *rebuilt = Some(RebuiltCheckpoint { index: base_index, state });
         }
         // Raft purges once for each snapshot. If the leader sent one while the checkpoint was missing, that had no effect.
         let purged = self.raft.raft().metrics().borrow_watched().purged;

@@ -3,6 +3,7 @@
 use quorate_log_engine::FrameKind;
 use quorate_partition_state::{Outcome, entries::encode_trim};
 
+use super::purge::PurgeBounds;
 use crate::{
     partition::{AppendError, PartitionReplica},
     snapshots,
@@ -48,19 +49,15 @@ impl PartitionReplica {
             segments = log.segments();
         }
         let start = log.start().index;
-        let may_start_at = committed.may_start_at();
-        let held = self.held_start_max();
-        let released = committed.chain.released_end().index;
-        let indexed = self.index_hold.start_max().max(committed.log_start_offset);
-        segments.retain(|segment| match segment.base_index <= released {
-            true => segment.base_offset <= indexed,
-            false => segment.base_index <= held.0 && segment.base_offset <= held.1,
-        });
-        let newest = segments.iter().rfind(|segment| {
-            let kept = segment.checkpointed && segment.durable && segment.base_index > start;
-            kept && may_start_at(segment.base_index, segment.base_offset) && segment.base_index <= committed.end_index
-        });
-        let Some(snapshot) = newest.and_then(|segment| snapshots::of_checkpoint(log, segment.base_index)) else {
+        let bounds = PurgeBounds {
+            start_index: start,
+            committed_end_index: committed.end_index,
+            released_end_index: committed.chain.released_end().index,
+            log_start_offset: committed.log_start_offset,
+            holds: self.holds.active(),
+        };
+        let new_start = bounds.new_start(&segments, committed.may_start_at());
+        let Some(snapshot) = new_start.and_then(|base_index| snapshots::of_checkpoint(log, base_index)) else {
             return;
         };
         if snapshot.meta.last_log_id.is_some_and(|last| last.index >= start) && store.snapshots().offer(snapshot) {

@@ -11,13 +11,9 @@ use crate::partition::{AppendError, PartitionReplica};
 /// Bytes read to find the first entry of a segment that has a time.
 const LOOK_BYTES: usize = 16 << 10;
 
-/// The own leader time of the first entry that has one, for each sealed segment looked up so far, by segment number;
-/// `None` if none was found.
-pub(in crate::partition) type FirstTimes = BTreeMap<u64, Option<i64>>;
-
 /// The limits on the time that one segment spans. The shortest one applies.
 #[derive(Debug, Default)]
-pub(in crate::partition) struct SegmentSpans {
+pub(super) struct SegmentSpans {
     of_retention: Option<Duration>,
     of_local_retention: Option<Duration>,
     of_topic: Option<Duration>,
@@ -36,7 +32,7 @@ impl PartitionReplica {
     }
 
     fn limit_spans(&self, change: impl FnOnce(&mut SegmentSpans)) {
-        let mut spans = self.segment_spans.lock();
+        let mut spans = self.retention.segment_spans.lock();
         change(&mut spans);
         let shortest = [spans.of_retention, spans.of_local_retention, spans.of_topic].into_iter().flatten().min();
         self.raft.store().finish_by_age(shortest, self.seed());
@@ -70,7 +66,7 @@ impl PartitionReplica {
         let has_released = has_released && !quorate_planted_bugs::PlantedBug::RetentionIgnoresArchive.is_planted();
         if has_released {
             let before =
-                self.retained_in_archive(&committed, &segments, (retention, time)).await.min(committed.stable_end());
+                self.retained_in_archive(&committed, &segments, retention, time).await.min(committed.stable_end());
             return if before > log_start_offset { self.trim(before).await.map(Some) } else { Ok(None) };
         }
         let has_runs = committed.first_original() > log_start_offset;
@@ -131,7 +127,8 @@ impl PartitionReplica {
 
     /// The own leader time of the first entry of a segment that has one. After the last segment: that of the last committed entry.
     async fn own_time(&self, segments: &[SegmentInfo], at: usize) -> Option<i64> {
-        if let Some(known) = segments.get(at).and_then(|segment| self.first_times.lock().get(&segment.number).copied())
+        if let Some(known) =
+            segments.get(at).and_then(|segment| self.retention.first_times.lock().get(&segment.number).copied())
         {
             return known;
         }
@@ -141,7 +138,7 @@ impl PartitionReplica {
         let frames = self.frames(ReadStart::Index(first), end_index, LOOK_BYTES).await.ok()?;
         let found = frames.iter().map(|frame| frame.leader_time_ms).find(|time_ms| *time_ms != 0);
         if let Some(segment) = segments.get(at).filter(|_| at + 1 < segments.len()) {
-            let mut first_times = self.first_times.lock();
+            let mut first_times = self.retention.first_times.lock();
             first_times.retain(|number, _| *number >= segments[0].number);
             first_times.insert(segment.number, found);
         }

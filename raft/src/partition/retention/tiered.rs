@@ -15,7 +15,8 @@ impl PartitionReplica {
         &self,
         committed: &Committed,
         segments: &[SegmentInfo],
-        (retention, time): (&Retention, Option<AgreedTime>),
+        retention: &Retention,
+        time: Option<AgreedTime>,
     ) -> u64 {
         let mut keep_from = committed.log_start_offset;
         let Some(first) = segments.first().filter(|_| *retention != Retention::default()) else { return keep_from };

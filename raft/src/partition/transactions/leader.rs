@@ -1,9 +1,8 @@
-//! The leader's part in transactions: it remembers their numbers, and appends their markers.
+//! The leader's part in transactions: it enlists the partition, and appends markers.
 
-use std::{collections::HashMap, sync::Arc};
+use std::collections::HashMap;
 
-use parking_lot::Mutex;
-use quorate_cluster_config::{TransactionalId, limits::OPEN_TRANSACTIONS_MAX};
+use quorate_cluster_config::TransactionalId;
 use quorate_log_engine::FrameKind;
 use quorate_partition_state::{
     Outcome, ProducerEntry,
@@ -13,13 +12,11 @@ use quorate_partition_state::{
 use quorate_record::{BatchBuilder, Compression, ProducerStamp, Record};
 use serde::{Deserialize, Serialize};
 
+use super::Enlisted;
 use crate::{
     partition::{AppendError, PartitionReplica},
     replica::ProposeError,
 };
-
-/// The number of producers from which on their enlistments are forgotten. That only causes requests to coordinators.
-const ENLISTMENTS_MAX: usize = 4 * OPEN_TRANSACTIONS_MAX;
 
 /// The outcome of a transaction, for its participants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,21 +44,6 @@ impl Marker {
     }
 }
 
-/// Proof that the coordinator has saved this partition as a participant of a transaction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Enlisted {
-    pub(in crate::partition) number: u64,
-    pub(in crate::partition) term: u64,
-}
-
-impl Enlisted {
-    /// The only term in which it is valid: in another one, this replica may have missed the marker.
-    #[must_use]
-    pub fn term(self) -> u64 {
-        self.term
-    }
-}
-
 /// The state of a producer in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerStatus {
@@ -77,27 +59,6 @@ pub struct ProducerStatus {
     pub open_from: Option<u64>,
 }
 
-/// The transactional id, epoch and transaction number of a producer, once its coordinator has confirmed them.
-type Slot = Arc<Mutex<Option<(TransactionalId, i16, u64)>>>;
-
-/// The transactions in which the partition was enlisted during one term, by producer. A marker removes its slot.
-#[derive(Debug, Default)]
-pub(in crate::partition) struct Enlistments {
-    term: u64,
-    slots: HashMap<i64, Slot>,
-}
-
-impl Enlistments {
-    fn slot(&mut self, term: u64, producer_id: i64) -> Slot {
-        if self.term != term {
-            *self = Self { term, ..Self::default() };
-        } else if self.slots.len() >= ENLISTMENTS_MAX {
-            self.slots.retain(|_, slot| Arc::strong_count(slot) > 1);
-        }
-        self.slots.entry(producer_id).or_default().clone()
-    }
-}
-
 impl PartitionReplica {
     /// Returns the transaction to which the next batch of a producer belongs. For its first batch in this term, `ask`
     /// must get the number from the coordinator. Returns `None` if a marker of the producer has passed or the term has
@@ -108,28 +69,11 @@ impl PartitionReplica {
     pub async fn enlist<E, F: Future<Output = Result<u64, E>>>(
         &self,
         id: &TransactionalId,
-        (producer_id, epoch): (i64, i16),
+        producer_id: i64,
+        epoch: i16,
         ask: impl FnOnce() -> F,
     ) -> Result<Option<Enlisted>, E> {
-        let term = self.term();
-        let slot = self.enlistments.lock().slot(term, producer_id);
-        let known = slot.lock().as_ref().filter(|known| (&known.0, known.1) == (id, epoch)).map(|known| known.2);
-        if let Some(number) = known {
-            return Ok(Some(Enlisted { number, term }));
-        }
-        #[cfg(feature = "planted-bugs")]
-        let ask = || {
-            let former = slot
-                .lock()
-                .as_ref()
-                .filter(|_| quorate_planted_bugs::PlantedBug::LateBatchReopens.is_planted())
-                .map(|known| known.2);
-            async move { ask().await.or_else(|error| former.ok_or(error)) }
-        };
-        let number = ask().await?;
-        *slot.lock() = Some((id.clone(), epoch, number));
-        let is_current = Arc::ptr_eq(&slot, &self.enlistments.lock().slot(self.term(), producer_id));
-        Ok(is_current.then_some(Enlisted { number, term }))
+        self.enlistments.enlist(id, producer_id, epoch, || self.term(), ask).await
     }
 
     /// Appends a marker, and returns true if it has closed an open transaction. A repeated marker has no effect. Once
@@ -141,16 +85,7 @@ impl PartitionReplica {
         let Marker { number, producer_id, .. } = marker;
         let batch = marker.batch().map_err(|error| ProposeError::Unknown(error.to_string()))?;
 
-        #[cfg(feature = "planted-bugs")]
-        let former = self.enlistments.lock().slots.get(&producer_id).and_then(|slot| slot.lock().clone());
-        self.enlistments.lock().slots.remove(&producer_id);
-        #[cfg(feature = "planted-bugs")]
-        if let Some((id, _, number)) =
-            former.filter(|_| quorate_planted_bugs::PlantedBug::LateBatchReopens.is_planted())
-        {
-            // No epoch matches, so the number is used only if the coordinator rejects a batch.
-            self.enlistments.lock().slots.insert(producer_id, Arc::new(Mutex::new(Some((id, -1, number)))));
-        }
+        self.enlistments.end(producer_id);
         let outcome = self.propose_numbered(FrameKind::Marker, Some(number), batch).await?;
 
         let aborted = self.machine.tracker().state().transactions().aborted.clone();

@@ -2,7 +2,9 @@
 //!
 //! `docs/internals/transactions.md` explains the design. The coordinators decide the outcomes.
 
+mod enlistments;
 mod leader;
 
-pub(super) use leader::Enlistments;
-pub use leader::{Enlisted, Marker, ProducerStatus};
+pub use enlistments::Enlisted;
+pub(super) use enlistments::Enlistments;
+pub use leader::{Marker, ProducerStatus};

@@ -84,10 +84,10 @@ impl Checked {
         )
         .await
         {
-            Ok(Ok(KeyCheck::Holds(term, turn))) => {
+            Ok(Ok(KeyCheck::Holds { term, lock })) => {
                 let kind = AppendKind::Conditional { term, supported };
                 let time_ms = self.replica.now_ms();
-                self.submit(kind, turn, time_ms, Instant::now() + ADMISSION_MAX).await?
+                self.submit(kind, lock, time_ms, Instant::now() + ADMISSION_MAX).await?
             }
             Ok(Ok(KeyCheck::Duplicate(appended))) => AppendTicket::Known(Ok(appended)),
             Ok(Ok(KeyCheck::Refused(outcome))) => AppendTicket::Known(Err(AppendError::Refused(outcome))),

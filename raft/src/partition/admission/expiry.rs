@@ -9,7 +9,7 @@
 //! * the longest idle producers, when the table is nearly full.
 //!
 //! If an expired producer resends its first batch, the batch is appended twice. So an unfinished producer expires only
-//! after it has been idle for as long as a producer may retry, as measured by [`Ages`](super::ages::Ages).
+//! after it has been idle for as long as a producer may retry, as measured by [`Ages`](crate::partition::ages::Ages).
 //!
 //! If the table is still full, a new producer evicts the longest idle Kafka producer: see
 //! [`PartitionState::advance`](quorate_partition_state::PartitionState::advance).
@@ -22,7 +22,7 @@ use quorate_log_engine::FrameKind;
 use quorate_partition_state::{IdleProducer, Outcome, ProducerEntry, ProducerTable, entries::encode_expiry};
 use quorate_record::BatchHeader;
 
-use super::{AppendError, PartitionReplica, ages::AGE_MAX};
+use crate::partition::{AppendError, PartitionReplica, ages::AGE_MAX};
 
 /// Producers are expired when fewer slots than this are free, because this many new producers may be in flight at the
 /// same time.
@@ -31,13 +31,13 @@ const ROOM_MIN: usize = 1_024;
 /// producers, so the free slots must last for half an hour.
 const ROOM: usize = PRODUCERS_PER_PARTITION_MAX / 2;
 /// The number of finished producers that one entry expires.
-const THROUGH_AT_ONCE: usize = 256;
+const FINISHED_PER_ENTRY: usize = 256;
 
 /// The leader's state about producers that is not in the log. Losing it only keeps slots occupied for half an hour.
 #[derive(Debug, Default)]
 pub(super) struct Departures {
-    /// Finished producers, with the log index of each one's last batch. Fewer than [`THROUGH_AT_ONCE`].
-    through: Mutex<HashMap<i64, u64>>,
+    /// Finished producers, with the log index of each one's last batch. Fewer than [`FINISHED_PER_ENTRY`].
+    finished: Mutex<HashMap<i64, u64>>,
     /// Held while one append frees slots. Other new producers wait for it and then find a free slot.
     making_room: tokio::sync::Mutex<()>,
 }
@@ -82,16 +82,16 @@ impl PartitionReplica {
                 .map(|last| last.index)
         };
         let Some(last_index) = last_index else { return Ok(()) };
-        let through = {
-            let mut through = self.departures.through.lock();
-            through.insert(producer_id, last_index);
-            if through.len() < THROUGH_AT_ONCE {
+        let finished = {
+            let mut finished = self.admission.departures.finished.lock();
+            finished.insert(producer_id, last_index);
+            if finished.len() < FINISHED_PER_ENTRY {
                 return Ok(());
             }
-            std::mem::take(&mut *through)
+            std::mem::take(&mut *finished)
         };
-        let through = through.into_iter().map(|(producer_id, last_index)| IdleProducer { producer_id, last_index });
-        self.propose_expiry(&through.collect::<Vec<_>>()).await.map(|_| ())
+        let finished = finished.into_iter().map(|(producer_id, last_index)| IdleProducer { producer_id, last_index });
+        self.propose_expiry(&finished.collect::<Vec<_>>()).await.map(|_| ())
     }
 
     /// Frees slots if the batch's producer is new and few slots are free. Later appends follow that entry in the log.
@@ -101,7 +101,7 @@ impl PartitionReplica {
         if !may_be_new || !self.lacks_room(header) {
             return;
         }
-        let _turn = self.departures.making_room.lock().await;
+        let _turn = self.admission.departures.making_room.lock().await;
         if self.lacks_room(header)
             && let Err(error) = self.forget(|_| false).await
         {
@@ -119,9 +119,9 @@ impl PartitionReplica {
     async fn forget(&self, is_expired: impl Fn(&ProducerEntry) -> bool) -> Result<usize, AppendError> {
         let idle_before = self.machine.committed_for(DELIVERY_TIMEOUT_MAX);
         let leaving = {
-            let through = self.departures.through.lock().clone();
+            let finished = self.admission.departures.finished.lock().clone();
             let tracker = self.machine.tracker();
-            let mut leaving = leaving(tracker.state().producers(), &through, idle_before, is_expired);
+            let mut leaving = leaving(tracker.state().producers(), &finished, idle_before, is_expired);
             leaving.retain(|idle| tracker.state().transactions().open_of(idle.producer_id).is_none());
             leaving
         };
@@ -139,26 +139,33 @@ impl PartitionReplica {
     }
 }
 
+/// A producer that cannot retry a batch any more.
+struct Candidate {
+    idle: IdleProducer,
+    is_finished: bool,
+    is_expired: bool,
+}
+
 /// The producers to forget: all expired ones, and as many more as it takes for [`ROOM`]. Finished producers go first,
 /// then those with the oldest last batch. An unfinished producer stays if its last batch is at or after `idle_before`.
 fn leaving(
     producers: &ProducerTable,
-    through: &HashMap<i64, u64>,
+    finished: &HashMap<i64, u64>,
     idle_before: u64,
     is_expired: impl Fn(&ProducerEntry) -> bool,
 ) -> Vec<IdleProducer> {
-    let may_go = |(producer_id, producer): (i64, &ProducerEntry)| {
+    let candidate = |(producer_id, producer): (i64, &ProducerEntry)| {
         let last_index = producer.last()?.index;
-        let is_through = through.get(&producer_id) == Some(&last_index);
-        let place = (!is_through, last_index);
-        (is_through || last_index < idle_before)
-            .then(|| (place, IdleProducer { producer_id, last_index }, is_expired(producer)))
+        let is_finished = finished.get(&producer_id) == Some(&last_index);
+        let may_leave = is_finished || last_index < idle_before;
+        let idle = IdleProducer { producer_id, last_index };
+        may_leave.then(|| Candidate { idle, is_finished, is_expired: is_expired(producer) })
     };
-    let mut may_go: Vec<_> = producers.iter().filter_map(may_go).collect();
-    may_go.sort_unstable_by_key(|(place, ..)| *place);
+    let mut candidates: Vec<_> = producers.iter().filter_map(candidate).collect();
+    candidates.sort_unstable_by_key(|candidate| (!candidate.is_finished, candidate.idle.last_index));
     let wanted = ROOM.saturating_sub(producers.free());
-    let goes = |(rank, (_, producer, is_expired))| (rank < wanted || is_expired).then_some(producer);
-    may_go.into_iter().enumerate().filter_map(goes).collect()
+    let chosen = candidates.into_iter().enumerate().filter(|(rank, candidate)| *rank < wanted || candidate.is_expired);
+    chosen.map(|(_, candidate)| candidate.idle).collect()
 }
 
 #[cfg(test)]
@@ -183,19 +190,19 @@ mod tests {
     #[test]
     fn while_there_is_room_only_the_expired_go() {
         let producers = table(ROOM);
-        let through = HashMap::from([(7, 7)]);
-        assert_eq!(ids(&leaving(&producers, &through, 100, |_| false)), []);
+        let finished = HashMap::from([(7, 7)]);
+        assert_eq!(ids(&leaving(&producers, &finished, 100, |_| false)), []);
         let expired = |producer: &ProducerEntry| producer.last().is_some_and(|last| last.index < 3);
-        assert_eq!(ids(&leaving(&producers, &through, 100, expired)), [0, 1, 2]);
+        assert_eq!(ids(&leaving(&producers, &finished, 100, expired)), [0, 1, 2]);
     }
 
     #[test]
-    fn room_is_made_by_those_that_are_through_and_then_by_those_idle_longest() {
+    fn room_is_made_by_finished_producers_and_then_by_those_idle_longest() {
         let producers = table(ROOM + 4);
         // Producer 8 has written again since it finished.
-        let through = HashMap::from([(5000, 5000), (8, 7), (4000, 4000)]);
-        assert_eq!(ids(&leaving(&producers, &through, 100, |_| false)), [4000, 5000, 0, 1]);
-        assert_eq!(ids(&leaving(&producers, &through, 1, |_| false)), [4000, 5000, 0], "the others may send again");
+        let finished = HashMap::from([(5000, 5000), (8, 7), (4000, 4000)]);
+        assert_eq!(ids(&leaving(&producers, &finished, 100, |_| false)), [4000, 5000, 0, 1]);
+        assert_eq!(ids(&leaving(&producers, &finished, 1, |_| false)), [4000, 5000, 0], "the others may send again");
         assert_eq!(ids(&leaving(&producers, &HashMap::new(), 0, |_| true)), []);
     }
 }

@@ -1,11 +1,14 @@
 //! The order of batches with a condition on a key, and of the other batches with that key.
-//!
-//! A batch has a turn from before its proposal until it is applied or rejected. It waits for the earlier turns that share a
-//! key with it, unless neither has a condition. So a condition is checked while no other batch with its key is in flight.
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, atomic::AtomicU64},
+    sync::{
+        Arc,
+        atomic::{
+            AtomicU64,
+            Ordering::{Acquire, Release},
+        },
+    },
 };
 
 use parking_lot::Mutex;
@@ -32,7 +35,7 @@ impl BatchKeys {
     }
 }
 
-/// The turns of a partition, by ticket.
+/// The locks of a partition, by ticket.
 #[derive(Debug, Default)]
 struct Taken {
     next_ticket: u64,
@@ -55,32 +58,48 @@ impl Taken {
     }
 }
 
-/// The batches that are in flight in a partition. The memory for appends bounds their number.
+/// The locks of the batches that are in flight in a partition. The memory for appends bounds their number.
+///
+/// A batch has a lock from before its proposal until it is applied or rejected. It waits for the earlier locks that
+/// share a key with it, unless neither batch has a condition.
+///
+/// Invariant: a condition is checked while no other batch with its key is in flight. A lock waits only for earlier
+/// ones, so there is no deadlock.
 #[derive(Debug, Default)]
-pub(in crate::partition) struct Turns {
+pub(in crate::partition) struct KeyLocks {
     taken: Mutex<Taken>,
     ended: Notify,
-    /// A term in which this replica has applied all entries of earlier terms, which have no turns.
-    pub(super) settled_term: AtomicU64,
+    /// A term in which this replica has applied all entries of earlier terms, which have no locks.
+    settled_term: AtomicU64,
 }
 
-/// The turn of a batch. It must be kept until the batch is applied or rejected: pass it as part of the append's claim.
+/// The lock of a batch. It must be kept until the batch is applied or rejected: pass it as part of the append's claim.
 #[derive(Debug)]
-pub struct Turn {
-    turns: Arc<Turns>,
+pub struct KeyLock {
+    locks: Arc<KeyLocks>,
     ticket: u64,
 }
 
-impl Turns {
-    pub(super) async fn plain(self: &Arc<Self>, keys: BatchKeys) -> Turn {
+impl KeyLocks {
+    /// Returns true if all batches that may be in flight in this term have a lock.
+    pub(super) fn cover_term(&self, term: u64) -> bool {
+        self.settled_term.load(Acquire) == term
+    }
+
+    /// Records that this replica has applied all entries from before this term.
+    pub(super) fn note_settled(&self, term: u64) {
+        self.settled_term.store(term, Release);
+    }
+
+    pub(super) async fn plain(self: &Arc<Self>, keys: BatchKeys) -> KeyLock {
         self.take(|taken, ticket| drop(taken.plain.insert(ticket, keys))).await
     }
 
-    pub(super) async fn conditional(self: &Arc<Self>, key: u32) -> Turn {
+    pub(super) async fn conditional(self: &Arc<Self>, key: u32) -> KeyLock {
         self.take(|taken, ticket| _ = taken.conditional.insert(ticket, key)).await
     }
 
-    async fn take(self: &Arc<Self>, insert: impl FnOnce(&mut Taken, u64)) -> Turn {
+    async fn take(self: &Arc<Self>, insert: impl FnOnce(&mut Taken, u64)) -> KeyLock {
         let (ticket, mut must_wait) = {
             let mut taken = self.taken.lock();
             let ticket = taken.next_ticket;
@@ -88,7 +107,7 @@ impl Turns {
             insert(&mut taken, ticket);
             (ticket, taken.must_wait(ticket))
         };
-        let turn = Turn { turns: self.clone(), ticket };
+        let lock = KeyLock { locks: self.clone(), ticket };
         while must_wait {
             let ended = self.ended.notified();
             must_wait = self.taken.lock().must_wait(ticket);
@@ -96,28 +115,28 @@ impl Turns {
                 ended.await;
             }
         }
-        turn
+        lock
     }
 }
 
-impl Drop for Turn {
+impl Drop for KeyLock {
     fn drop(&mut self) {
-        let mut taken = self.turns.taken.lock();
+        let mut taken = self.locks.taken.lock();
         let was_conditional = taken.plain.remove(&self.ticket).is_none();
         taken.conditional.remove(&self.ticket);
         let may_be_awaited = was_conditional || !taken.conditional.is_empty();
         drop(taken);
         if may_be_awaited {
-            self.turns.ended.notify_waiters();
+            self.locks.ended.notify_waiters();
         }
     }
 }
 
 impl PartitionReplica {
     /// Waits until no earlier batch with a condition on one of these keys is in flight. Each batch of a client that has no
-    /// such condition needs a turn. The caller needs a deadline.
-    pub async fn turn(&self, keys: BatchKeys) -> Turn {
-        self.turns.plain(keys).await
+    /// such condition needs a lock. The caller needs a deadline.
+    pub async fn lock_keys(&self, keys: BatchKeys) -> KeyLock {
+        self.key_locks.plain(keys).await
     }
 }
 
@@ -129,17 +148,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_turn_waits_only_for_earlier_ones_with_its_key_and_a_condition() {
-        let turns = Arc::new(Turns::default());
-        let plain = turns.plain(BatchKeys::Known(vec![1, 2])).now_or_never().unwrap();
-        let other = turns.conditional(3).now_or_never().unwrap();
-        assert!(turns.plain(BatchKeys::Known(vec![1])).now_or_never().is_some(), "neither has a condition");
-        assert!(turns.conditional(3).now_or_never().is_none());
-        assert!(turns.plain(BatchKeys::Unknown).now_or_never().is_none());
+    fn a_lock_waits_only_for_earlier_ones_with_its_key_and_a_condition() {
+        let locks = Arc::new(KeyLocks::default());
+        let plain = locks.plain(BatchKeys::Known(vec![1, 2])).now_or_never().unwrap();
+        let other = locks.conditional(3).now_or_never().unwrap();
+        assert!(locks.plain(BatchKeys::Known(vec![1])).now_or_never().is_some(), "neither has a condition");
+        assert!(locks.conditional(3).now_or_never().is_none());
+        assert!(locks.plain(BatchKeys::Unknown).now_or_never().is_none());
         drop(other);
 
-        let mut first = Box::pin(turns.conditional(2));
-        let mut second = Box::pin(turns.plain(BatchKeys::Known(vec![2])));
+        let mut first = Box::pin(locks.conditional(2));
+        let mut second = Box::pin(locks.plain(BatchKeys::Known(vec![2])));
         assert!((&mut first).now_or_never().is_none() && (&mut second).now_or_never().is_none());
         drop(plain);
         let first = first.now_or_never().unwrap();

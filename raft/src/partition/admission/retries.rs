@@ -6,8 +6,13 @@ use quorate_log_engine::FrameKind;
 use quorate_partition_state::{Append, Outcome, ProducerEntry};
 use quorate_record::BatchHeader;
 
-use super::{AppendError, AppendKind, AppendTicket, Appended, PartitionMachine, PartitionReplica};
-use crate::{BoxFuture, log_store::LogStore, replica::ProposeError};
+use super::{AppendError, AppendKind, AppendTicket, Appended};
+use crate::{
+    BoxFuture,
+    log_store::LogStore,
+    partition::{PartitionMachine, PartitionReplica},
+    replica::ProposeError,
+};
 
 /// The interval between checks whether a producer's proposed batches have reached the log.
 const QUEUE_INTERVAL: Duration = Duration::from_millis(2);
@@ -32,7 +37,7 @@ impl PartitionReplica {
             // Afterward, the log has every batch that an earlier leader has committed.
             self.raft.linearize().await?;
             // Read in this order: a batch moves from the queue into the log, and is then committed.
-            let is_queued = self.queue.has(batch.producer_id);
+            let is_queued = self.admission.queue.has(batch.producer_id);
             let high_watermark = self.high_watermark();
             let outcome = self.machine.tracker().state().refusal(&append);
             match outcome {
@@ -47,7 +52,7 @@ impl PartitionReplica {
     }
 
     /// Returns the rejection of the batch if committed entries alone determine it, regardless of entries in flight.
-    pub(super) fn refusal(&self, append: &Append<'_>) -> Option<Outcome> {
+    pub(in crate::partition) fn refusal(&self, append: &Append<'_>) -> Option<Outcome> {
         let committed = self.machine.now();
         let tracker = self.machine.tracker();
         let BatchHeader { producer_id, producer_epoch, base_sequence, .. } = *append.batch;
@@ -72,15 +77,15 @@ impl PartitionReplica {
             Outcome::KeyReused { base_offset } => base_offset < committed.high_watermark,
             // Any uncommitted entry may still add a producer that is not in the table.
             _ if last.is_none() => {
-                !self.queue.has(producer_id) && self.raft.store().log().next_index() == committed.end_index
+                !self.admission.queue.has(producer_id) && self.raft.store().log().next_index() == committed.end_index
             }
-            _ => !self.queue.has(producer_id) && last.is_some_and(|last| last.index < committed.end_index),
+            _ => !self.admission.queue.has(producer_id) && last.is_some_and(|last| last.index < committed.end_index),
         };
         is_settled.then_some(refused)
     }
 
     /// The response to a retry of a committed batch with an idempotency key.
-    pub(super) fn known_by_key(&self, header: &BatchHeader) -> Option<Appended> {
+    pub(in crate::partition) fn known_by_key(&self, header: &BatchHeader) -> Option<Appended> {
         let original = Original::by_key(&self.machine, header, || self.term())?;
         original.is_committed.then_some(original.appended)
     }
