@@ -32,6 +32,7 @@ pub mod moment;
 mod name;
 mod node;
 mod node_key;
+mod rate_limiter;
 mod resources;
 mod text;
 mod timeline;
@@ -66,6 +67,8 @@ pub use node::{
     PEER_PORT_DEFAULT, RaftConfig, RetentionConfig, TlsConfig,
 };
 pub use node_key::NodeKey;
+#[doc(hidden)]
+pub use rate_limiter::RateLimiter;
 pub use resources::Resources;
 pub use text::duration::format_period;
 pub use timeline::{Timeline, Version};

@@ -9,6 +9,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use quorate_cluster_config::RateLimiter;
 
 /// The interval at which the rate changes.
 const WINDOW: Duration = Duration::from_millis(100);
@@ -64,8 +65,8 @@ struct State {
     window: Window,
     /// The slowest append of each recent window that had no background work, or only the minimum.
     baseline: VecDeque<Duration>,
-    /// For each kind of work, the time of its next step.
-    due: [Option<Instant>; KINDS],
+    /// For each kind of work, the limiter of its share.
+    limiters: [RateLimiter; KINDS],
 }
 
 #[derive(Debug, Default)]
@@ -81,9 +82,10 @@ impl Default for BackgroundBudget {
             rate: RATE_MAX,
             append_rate: 0.0,
             began: Instant::now(),
-            window: Default::default(),
-            baseline: Default::default(),
-            due: Default::default(),
+            window: Window::default(),
+            baseline: VecDeque::new(),
+            // A step itself takes time, which counts toward its pause.
+            limiters: [RateLimiter::new(STEP_TIME).with_debt_max(PAUSE_MAX); KINDS],
         }))
     }
 }
@@ -110,20 +112,21 @@ impl BackgroundBudget {
         let mut state = self.0.lock();
         state.advance(now);
         state.window.background_bytes += bytes;
-        // The step itself took time, which counts up to a limit.
-        let earliest = now.checked_sub(STEP_TIME).unwrap_or(now);
-        let from = state.due[work as usize].take().map_or(earliest, |due| due.max(earliest));
+        let other_kinds = state.active_kinds() - f64::from(state.is_active(&state.limiters[work as usize]));
         // Work that follows the log would never finish at less than the rate of appends.
-        let rate = state.rate / (state.active_kinds() + 1.0) + state.append_rate;
-        let due = (from + Duration::from_secs_f64(bytes as f64 / rate)).min(now + PAUSE_MAX);
-        state.due[work as usize] = Some(due);
+        let rate = state.rate / (other_kinds + 1.0) + state.append_rate;
+        let due = state.limiters[work as usize].take(bytes, rate, now);
         (due >= now + PAUSE_MIN).then_some(due)
     }
 }
 
 impl State {
     fn active_kinds(&self) -> f64 {
-        self.due.iter().flatten().filter(|due| **due + WINDOW >= self.began).count() as f64
+        self.limiters.iter().filter(|limiter| self.is_active(limiter)).count() as f64
+    }
+
+    fn is_active(&self, limiter: &RateLimiter) -> bool {
+        limiter.paid_at().is_some_and(|due| due + WINDOW >= self.began)
     }
 
     fn is_slow(&self, latency: Duration) -> bool {

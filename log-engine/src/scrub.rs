@@ -16,9 +16,12 @@ use crate::{
     shared::Shared,
 };
 use parking_lot::{Condvar, Mutex};
+use quorate_cluster_config::RateLimiter;
 
 /// Bytes read between two checks of the rate.
 const CHUNK: u64 = 1 << 20;
+/// The time of a read counts toward its pause up to this limit.
+const BURST: Duration = Duration::from_millis(50);
 /// A segment that is younger than this fraction of the interval waits for the next pass. A scrub would evict it from the page cache
 /// while consumers still need it.
 const YOUNG_DIVISOR: u32 = 24;
@@ -106,10 +109,16 @@ fn run(options: ScrubOptions, logs: &OpenLogs, counters: &ScrubCounters, budget:
     let mut next = options.interval.min(Duration::from_secs(60));
     while !stop.wait(next) {
         let begun = Instant::now();
-        let mut pace = Pace { bytes_per_second: options.bytes_per_second.max(1), due: begun, budget, stop };
+        let mut rate = RateLimiter::new(BURST);
+        let mut pace = |bytes| {
+            let now = Instant::now();
+            let by_setting = rate.take(bytes, options.bytes_per_second.max(1) as f64, now);
+            let by_budget = budget.spend(BackgroundWork::Scrub, bytes, now).unwrap_or(now);
+            !stop.wait(by_setting.max(by_budget) - now)
+        };
         for log in logs.all() {
             let Some(log) = log.upgrade() else { continue };
-            let Some(report) = scrub(&log, options.interval / YOUNG_DIVISOR, &mut |bytes| pace.read(bytes)) else {
+            let Some(report) = scrub(&log, options.interval / YOUNG_DIVISOR, &mut pace) else {
                 return;
             };
             counters.bytes.fetch_add(report.bytes, Relaxed);
@@ -117,25 +126,6 @@ fn run(options: ScrubOptions, logs: &OpenLogs, counters: &ScrubCounters, budget:
         }
         counters.passes.fetch_add(1, Relaxed);
         next = options.interval.saturating_sub(begun.elapsed());
-    }
-}
-
-/// Limits the rate of the reads.
-struct Pace<'a> {
-    bytes_per_second: u64,
-    /// The earliest start of the last read.
-    due: Instant,
-    budget: &'a BackgroundBudget,
-    stop: &'a Stop,
-}
-
-impl Pace<'_> {
-    /// Waits as long as reading these bytes should take. Returns whether to continue.
-    fn read(&mut self, bytes: u64) -> bool {
-        let now = Instant::now();
-        let limited = self.due + Duration::from_secs_f64(bytes as f64 / self.bytes_per_second as f64);
-        self.due = limited.max(self.budget.spend(BackgroundWork::Scrub, bytes, now).unwrap_or(now));
-        !self.stop.wait(self.due - now)
     }
 }
 

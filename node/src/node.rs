@@ -21,7 +21,7 @@ use quorate_node_cluster::{
     read_secrets, start_all, transfer_all_leadership,
 };
 use quorate_raft::{
-    BoxFuture, CatchUp, Changes, ColdReads, DiskSpace, Elections, Environment, KeyIndexes, KvError, KvStore,
+    BandwidthLimit, BoxFuture, Changes, ColdReads, DiskSpace, Elections, Environment, KeyIndexes, KvError, KvStore,
     MetadataReplica, PeerTransport, ReplicaPhase, ReplicaRecord, ReplicaRecords, stored_nodes,
 };
 use tokio::task::JoinSet;
@@ -314,7 +314,7 @@ pub(crate) fn environment(
         cold_reads: ColdReads::default(),
         archives: Arc::default(),
         key_indexes: KeyIndexes::new(seams.vfs.clone(), data_dir.key_indexes(), config.limits.key_index_memory),
-        catch_up: CatchUp::new(config.raft.catch_up_bytes_per_second),
+        catch_up: BandwidthLimit::new(config.raft.catch_up_bytes_per_second),
         space: DiskSpace::new(config.log.reserve_bytes),
         changes: Changes::default(),
         transport,

@@ -25,7 +25,7 @@ use quorate_faulty_vfs::Disk;
 use quorate_log_engine::{EngineOptions, Log, LogEngine, LogOptions, LogStart, RecoveredEntry, Recovery};
 
 use crate::{
-    catch_up::CatchUp,
+    bandwidth_limit::BandwidthLimit,
     checkpoint::{Checkpoint, GroupState},
     clock::SystemClock,
     codec,
@@ -257,7 +257,7 @@ impl StoreBuilder<TypeConfig, AnyLog, AnyMachine, Arc<LogEngine>> for Stores {
             snapshots: Snapshots::default(),
         };
         let partition = PartitionRecovery::default().into_machine(None, Arc::new(SystemClock));
-        let store = LogStore::new(opened, Some(partition.clone()), CatchUp::new(0));
+        let store = LogStore::new(opened, Some(partition.clone()), BandwidthLimit::new(0));
         let machine = Machine::Partition(partition.clone());
         let machine = StateMachine::new(machine, store.clone(), (None, StoredMembership::default()));
         let bent = Bent { store, partition };

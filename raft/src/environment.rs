@@ -14,7 +14,7 @@ use quorate_log_engine::{LogEngine, Vfs};
 use quorate_metadata::Levels;
 
 use crate::{
-    catch_up::CatchUp, changes::Changes, clock::WallClock, cold_reads::ColdReads, disk_space::DiskSpace,
+    bandwidth_limit::BandwidthLimit, changes::Changes, clock::WallClock, cold_reads::ColdReads, disk_space::DiskSpace,
     store::KvStore, transport::PeerTransport,
 };
 
@@ -51,7 +51,7 @@ pub struct Environment {
     /// The stores of the archive.
     pub archives: Arc<Archives>,
     /// Bounds how fast lagging replicas catch up.
-    pub catch_up: CatchUp,
+    pub catch_up: BandwidthLimit,
     /// The free disk space.
     pub space: DiskSpace,
     /// The replicas that have changed.

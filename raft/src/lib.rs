@@ -8,7 +8,7 @@
 
 mod append_session;
 mod background;
-mod catch_up;
+mod bandwidth_limit;
 mod changes;
 mod checkpoint;
 mod clock;
@@ -43,7 +43,7 @@ mod types;
 mod unsafe_recovery;
 
 pub use append_session::Answers;
-pub use catch_up::CatchUp;
+pub use bandwidth_limit::BandwidthLimit;
 pub use changes::{Changes, Watcher};
 pub use clock::{AgreedTime, CLOCKS_APART_MAX_MS, SystemClock, WallClock};
 pub use cold_reads::{ColdReads, FetchError};

@@ -26,7 +26,7 @@ use quorate_log_engine::{Frame, Log, LogFailure, LogStart, SegmentInfo};
 use tokio::sync::{oneshot, watch};
 
 use crate::{
-    catch_up::CatchUp,
+    bandwidth_limit::BandwidthLimit,
     checkpoint::{Checkpoint, GroupState},
     codec,
     memberships::Memberships,
@@ -65,7 +65,7 @@ struct Shared {
     /// The number of truncations of the log. A checkpoint from before a truncation may not fit the entries after it.
     truncations: Mutex<u64>,
     snapshots: Snapshots,
-    catch_up: CatchUp,
+    catch_up: BandwidthLimit,
     windows: Mutex<TimeWindows>,
     /// Only the metadata log has one.
     durable_end: OnceLock<watch::Sender<DurableEnd>>,
@@ -112,7 +112,7 @@ fn durable_end(log: &Log) -> DurableEnd {
 
 impl LogStore {
     /// `catch_up` bounds how many old entries are read at once for replicas that lag.
-    pub(crate) fn new(opened: OpenedLog, partition: Option<Arc<PartitionMachine>>, catch_up: CatchUp) -> Self {
+    pub(crate) fn new(opened: OpenedLog, partition: Option<Arc<PartitionMachine>>, catch_up: BandwidthLimit) -> Self {
         let OpenedLog { log, committed, scanned_from, mut memberships, snapshots } = opened;
         memberships.settle(committed);
         let shared = Arc::new(Shared {
@@ -322,7 +322,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         Box::pin(steps.try_flatten())
     }
 
-    /// Entries to send to a follower. Old ones are read in the steps of [`CatchUp`].
+    /// Entries to send to a follower. Old ones are read in the steps of [`BandwidthLimit`].
     ///
     /// A new leader finds where a follower's log diverges by binary search over the whole log, and openraft attaches
     /// entries to every probe. So the first read at an old log index returns one entry only: nothing is committed

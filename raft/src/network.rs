@@ -18,7 +18,7 @@ use quorate_cluster_config::{GroupKind, NodeId, ReplicaId};
 use quorate_log_engine::BackgroundBudget;
 
 use crate::{
-    catch_up::CatchUp,
+    bandwidth_limit::BandwidthLimit,
     codec::{self, Call},
     transport::{BoxFuture, Lane, PeerTransport, Route},
     types::{TypeConfig, Vote},
@@ -52,7 +52,7 @@ pub(crate) struct NetworkFactory {
     pub(crate) kind: GroupKind,
     pub(crate) replica: ReplicaId,
     pub(crate) is_old: IsOld,
-    pub(crate) catch_up: CatchUp,
+    pub(crate) catch_up: BandwidthLimit,
     pub(crate) background: Arc<BackgroundBudget>,
     pub(crate) is_voter: IsVoter,
     pub(crate) heartbeat_timeout: Duration,

@@ -53,7 +53,7 @@ fn open() -> (LogStore, Arc<LogEngine>) {
         snapshots: Snapshots::default(),
     };
     let machine = PartitionRecovery::default().into_machine(None, Arc::new(SystemClock));
-    (LogStore::new(opened, Some(machine), CatchUp::new(0)), engine)
+    (LogStore::new(opened, Some(machine), BandwidthLimit::new(0)), engine)
 }
 
 fn membership(term: u64, index: u64, voters: &[u64]) -> Entry {

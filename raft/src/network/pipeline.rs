@@ -28,7 +28,7 @@ use super::{
 use crate::{
     append_session::has_records,
     background::yield_to_appends,
-    catch_up::CatchUp,
+    bandwidth_limit::BandwidthLimit,
     codec,
     timer::tick_before,
     transport::{Lane, PeerTransport, Route, Session},
@@ -59,7 +59,7 @@ pub(super) struct LaneSelector {
     pub(super) transport: Arc<dyn PeerTransport>,
     pub(super) route: Route,
     pub(super) is_old: IsOld,
-    pub(super) catch_up: CatchUp,
+    pub(super) catch_up: BandwidthLimit,
     pub(super) background: Arc<BackgroundBudget>,
     pub(super) is_voter: IsVoter,
     /// The peer has acknowledged all entries before this log index.

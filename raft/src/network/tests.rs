@@ -66,7 +66,7 @@ fn network(room: usize) -> (Network, mpsc::Receiver<Vec<Bytes>>, runtime::mpsc::
                 transport,
                 route,
                 is_old: Arc::new(|_| false),
-                catch_up: CatchUp::new(0),
+                catch_up: BandwidthLimit::new(0),
                 background: Arc::default(),
                 is_voter: Arc::new(|_| true),
                 acknowledged: Arc::default(),
@@ -223,7 +223,7 @@ async fn old_entries_take_their_own_lane_once_all_before_is_answered() {
             transport,
             route,
             is_old: Arc::new(|index| (3..10).contains(&index)),
-            catch_up: CatchUp::new(0),
+            catch_up: BandwidthLimit::new(0),
             background: Arc::default(),
             is_voter: Arc::new(|_| true),
             acknowledged: Arc::default(),
@@ -260,7 +260,7 @@ async fn old_entries_take_their_own_lane_once_all_before_is_answered() {
 #[tokio::test]
 async fn old_entries_wait_for_the_rate_limit_but_a_probe_does_not() {
     let (Network { lanes: way, .. }, arriving, _answer) = network(8);
-    let way = LaneSelector { is_old: Arc::new(|_| true), catch_up: CatchUp::new(1), ..way };
+    let way = LaneSelector { is_old: Arc::new(|_| true), catch_up: BandwidthLimit::new(1), ..way };
     let mut pipeline = Pipeline::open(way, Lane::Bulk, stream::iter((1..=3).map(request))).await.unwrap();
     assert!(pipeline.next().now_or_never().is_none());
     assert_eq!(arriving.len(), 1);

@@ -13,7 +13,8 @@ use bytes::Bytes;
 use quorate_cluster_config::{CompactionPolicy, NodeId};
 use quorate_log_engine::RecordTime;
 use quorate_raft::{
-    AppendKind, CatchUp, CleanerLimits, PartitionReplica, PassError, PassReason, PassSummary, Retention, WallClock,
+    AppendKind, BandwidthLimit, CleanerLimits, PartitionReplica, PassError, PassReason, PassSummary, Retention,
+    WallClock,
 };
 use quorate_record::{BatchBuilder, BatchHeader, Compression, DecodeLimits, ProducerStamp, Record, decode_batch};
 
@@ -49,7 +50,7 @@ impl Topic {
         let setup = Setup { clock: clock.clone(), segment_bytes: SEGMENT_BYTES, ..Setup::default() };
         let cluster = TestCluster::start_with(setup).await;
         let leader = cluster.leader(PARTITION, &cluster.all()).await;
-        let limits = CleanerLimits { memory_bytes, pace: CatchUp::new(0) };
+        let limits = CleanerLimits { memory_bytes, pace: BandwidthLimit::new(0) };
         Self { cluster, clock, leader, policy: CompactionPolicy::default(), limits, written: Vec::new() }
     }
 
@@ -293,14 +294,14 @@ async fn a_new_leader_serves_a_request_whose_pass_was_interrupted() {
         topic.force().await;
         topic.write_many(60, 100).await;
         let (index, _) = topic.replica().request_compaction().await.unwrap();
-        topic.limits.pace = CatchUp::new(16 << 10);
+        topic.limits.pace = BandwidthLimit::new(16 << 10);
         let last_index = || topic.cluster.log(PARTITION, topic.leader).keys().last().unwrap().0;
         tokio::select! {
             ended = topic.pass() => panic!("the pass has ended: {ended:?}"),
             () = eventually("some entries", async || (last_index() >= index + entries).then_some(())) => {}
         }
         topic.restart_all().await;
-        topic.limits.pace = CatchUp::new(0);
+        topic.limits.pace = BandwidthLimit::new(0);
         assert_eq!(topic.pass().await.unwrap().unwrap().reason, PassReason::Requested);
         topic.expect(topic.replica().compaction_status().purge_index, &topic.latest(true)).await;
     }

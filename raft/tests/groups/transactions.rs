@@ -3,7 +3,7 @@
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use quorate_cluster_config::{CompactionPolicy, NodeId, TransactionalId};
-use quorate_raft::{AppendKind, CatchUp, CleanerLimits, Enlisted, Marker, PartitionReplica, Retention};
+use quorate_raft::{AppendKind, BandwidthLimit, CleanerLimits, Enlisted, Marker, PartitionReplica, Retention};
 use quorate_record::{BatchBuilder, BatchHeader, Compression, DecodeLimits, ProducerStamp, Record, decode_batch};
 
 use crate::support::cluster::{PARTITION, Setup, TestCluster, eventually};
@@ -156,7 +156,7 @@ async fn compaction_waits_for_open_transactions_and_no_aborted_record_supersedes
     latest[0] = write(&replica, 100, 0).await;
     let (index, _) = replica.request_compaction().await.unwrap();
     let policy = CompactionPolicy::default();
-    let limits = CleanerLimits { memory_bytes: 1 << 20, pace: CatchUp::new(0) };
+    let limits = CleanerLimits { memory_bytes: 1 << 20, pace: BandwidthLimit::new(0) };
     assert_eq!(replica.compact(&policy, SEGMENT_BYTES, &limits).await.unwrap(), None);
 
     // Transactions that always overlap postpone the pass only once.

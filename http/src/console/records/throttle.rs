@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use quorate_cluster_config::RateLimiter;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::problem::Problem;
@@ -18,14 +19,13 @@ const SEARCHES_MAX: usize = 2;
 /// The limits shared by all searches on a node.
 #[derive(Debug)]
 pub(crate) struct Throttle {
-    /// The time at which the bytes read so far are within the rate limit.
-    free_at: Mutex<Instant>,
+    rate: Mutex<RateLimiter>,
     turns: Arc<Semaphore>,
 }
 
 impl Default for Throttle {
     fn default() -> Self {
-        Self { free_at: Mutex::new(Instant::now()), turns: Arc::new(Semaphore::new(SEARCHES_MAX)) }
+        Self { rate: Mutex::new(RateLimiter::new(Duration::ZERO)), turns: Arc::new(Semaphore::new(SEARCHES_MAX)) }
     }
 }
 
@@ -44,9 +44,7 @@ impl Throttle {
     }
 
     fn debt(&self, bytes: u64, now: Instant) -> Duration {
-        let mut free_at = self.free_at.lock();
-        *free_at = (*free_at).max(now) + Duration::from_secs_f64(bytes as f64 / BYTES_PER_SECOND as f64);
-        free_at.saturating_duration_since(now)
+        self.rate.lock().take(bytes, BYTES_PER_SECOND as f64, now).saturating_duration_since(now)
     }
 }
 

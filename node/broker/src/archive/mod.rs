@@ -32,7 +32,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use quorate_archive::{Archive, Archives, Format};
-use quorate_cluster_config::{ClusterId, PartitionId};
+use quorate_cluster_config::{ClusterId, PartitionId, RateLimiter};
 use quorate_node_cluster::Member;
 use quorate_protocol::{ApiError, ErrorCode};
 use tokio::{
@@ -58,8 +58,8 @@ pub struct ArchiveService {
     uploading: tokio::sync::Mutex<()>,
     /// Held during a sweep or a verification, which would miss what a sweep deletes.
     sweeping: tokio::sync::Mutex<()>,
-    /// The time by which the rate limit allows what was uploaded.
-    paid_until: Mutex<Option<Instant>>,
+    /// The limit of `archive.bytes_per_second` on uploads.
+    upload_rate: Mutex<RateLimiter>,
     progress: Mutex<rounds::Progress>,
     round_requested: Notify,
     /// The last round that a client waits for, so that its uploads are no longer spread.
@@ -77,7 +77,7 @@ impl ArchiveService {
             transactions,
             uploading: Default::default(),
             sweeping: Default::default(),
-            paid_until: Default::default(),
+            upload_rate: Mutex::new(RateLimiter::new(Duration::ZERO)),
             progress: Default::default(),
             round_requested: Default::default(),
             hurried: Default::default(),
@@ -98,16 +98,16 @@ impl ArchiveService {
         tasks.spawn(self.clone().tier(member.clone()));
     }
 
-    /// Waits until the rate limit allows an upload.
-    async fn pace(&self, member: &Member, bytes: u64) {
-        let time = Duration::from_secs_f64(bytes as f64 / member.config.archive.bytes_per_second as f64);
+    /// Counts an upload, and waits until the rate limit allows all earlier ones.
+    async fn wait_for_bandwidth(&self, member: &Member, bytes: u64) {
+        let now = Instant::now().into_std();
         let begin = {
-            let mut paid_until = self.paid_until.lock();
-            let begin = paid_until.unwrap_or_else(Instant::now).max(Instant::now());
-            *paid_until = Some(begin + time);
+            let mut rate = self.upload_rate.lock();
+            let begin = rate.until(now).unwrap_or(now);
+            rate.take(bytes, member.config.archive.bytes_per_second as f64, now);
             begin
         };
-        sleep_until(begin).await;
+        sleep_until(begin.into()).await;
     }
 }
 

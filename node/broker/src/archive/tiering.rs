@@ -111,7 +111,7 @@ impl ArchiveService {
             if at > copied && listed.elapsed() >= turn {
                 return Ok(false);
             }
-            self.pace(member, chunk.name.bytes).await;
+            self.wait_for_bandwidth(member, chunk.name.bytes).await;
             chunk.copy_to(&archive, owner.partition).await.map_err(text)?;
         }
         change_chain(replica, Change::Adopt).await.map(|_| true)

@@ -328,7 +328,7 @@ impl Uploader<'_> {
         if checkpoint.is_none() && chain.last.is_none() && start.index > 0 {
             return Err("the checkpoint at the start of its log cannot be read".to_owned());
         }
-        self.service.pace(self.member, size(&entries)).await;
+        self.service.wait_for_bandwidth(self.member, size(&entries)).await;
         let serial = chain.next_serial(replica.term());
         let chunk = Chunk { previous: chain.last, start, checkpoint, entries };
         let chunk = self.archive.put_chunk(partition, serial, chunk).await.map_err(text)?;
@@ -340,7 +340,7 @@ impl Uploader<'_> {
         if runs.is_empty() {
             return Ok(());
         }
-        self.service.pace(self.member, bytes).await;
+        self.service.wait_for_bandwidth(self.member, bytes).await;
         let Round { number, time_ms, .. } = self.round;
         let node = self.member.identity.node;
         let pieces = self

@@ -9,14 +9,18 @@ use std::{
 };
 
 use parking_lot::{Mutex, MutexGuard};
-use quorate_cluster_config::{Name, Quota};
+use quorate_cluster_config::{Name, Quota, RateLimiter};
 use quorate_metadata::MetadataState;
 use tokio::time::Instant;
 
-use super::rate_limiter::RateLimiter;
-
 /// A response is limited to this fraction of the user's read quota per second. A larger one would cause a long delay.
 const RESPONSES_PER_SECOND: u64 = 4;
+/// The burst size, as the time over which unused capacity accumulates.
+const BURST: Duration = Duration::from_secs(1);
+/// The maximum delay of a request. Clients consider a node dead after two or three seconds of silence, and group
+/// members must be able to send heartbeats. So even a user who is far over quota gets one request per second on each
+/// connection.
+const DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// The usage account of a user. The default account belongs to no user and has no quota.
 #[derive(Debug)]
@@ -31,7 +35,7 @@ pub struct Account {
     used: Mutex<Used>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Used {
     quota: Quota,
     input: RateLimiter,
@@ -120,16 +124,16 @@ impl Account {
         if used.quota.is_empty() {
             return;
         }
-        let now = Instant::now();
+        let now = Instant::now().into_std();
         let quota = used.quota;
         let bytes = bytes as u64;
         used.totals.requests += 1;
         used.totals.in_bytes += bytes;
         if let Some(most) = quota.requests_per_second {
-            used.requests.take(1, most, now);
+            used.requests.take(1, most as f64, now);
         }
         if let Some(most) = quota.in_bytes_per_second.filter(|_| bytes > 0) {
-            used.input.take(bytes, most, now);
+            used.input.take(bytes, most as f64, now);
         }
     }
 
@@ -141,7 +145,7 @@ impl Account {
         let mut used = self.used.lock();
         used.totals.out_bytes += bytes as u64;
         if let Some(most) = used.quota.out_bytes_per_second {
-            used.output.take(bytes as u64, most, Instant::now());
+            used.output.take(bytes as u64, most as f64, Instant::now().into_std());
         }
     }
 
@@ -193,15 +197,23 @@ impl Account {
     }
 }
 
+impl Default for Used {
+    fn default() -> Self {
+        let unused = RateLimiter::new(BURST).with_debt_max(DELAY_MAX);
+        Self { quota: Quota::default(), input: unused, output: unused, requests: unused, totals: Totals::default() }
+    }
+}
+
 impl Used {
     /// Returns the time until which a limit for this kind of request is exhausted.
     fn until(&self, kind: RequestKind, now: Instant) -> Option<Instant> {
+        let now = now.into_std();
         let of_bytes = match kind {
             RequestKind::Write => self.input.until(now),
             RequestKind::Read => self.output.until(now),
             RequestKind::Other => None,
         };
-        of_bytes.max(self.requests.until(now))
+        of_bytes.max(self.requests.until(now)).map(Instant::from)
     }
 }
 

@@ -1,6 +1,5 @@
 //! Per-user usage accounting and quota enforcement on this node.
 //!
-//! * `rate_limiter`: computes delays, as a pure function of time.
 //! * `account`: the usage of one user, across all of their connections.
 //! * `gate`: pauses reads from a connection, so that throttled requests stay in the network buffers instead of the
 //!   node's memory.
@@ -12,7 +11,6 @@
 mod account;
 mod anonymous;
 mod gate;
-mod rate_limiter;
 
 use std::{collections::HashMap, sync::Arc};
 

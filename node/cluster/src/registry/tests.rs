@@ -13,7 +13,7 @@ use quorate_faulty_vfs::Disk;
 use quorate_log_engine::{EngineOptions, LogEngine};
 use quorate_protocol::ReplicaRole;
 use quorate_raft::{
-    BoxFuture, CatchUp, Changes, ColdReads, DiskSpace, Elections, Environment, Lane, MemoryStore, PeerTransport,
+    BandwidthLimit, BoxFuture, Changes, ColdReads, DiskSpace, Elections, Environment, Lane, MemoryStore, PeerTransport,
     PeerUnreachable, ReplicaPhase, ReplicaRecord, Route, Session, SystemClock, Watcher,
 };
 
@@ -46,7 +46,7 @@ fn environment() -> Environment {
         archives: Arc::default(),
         cold_reads: ColdReads::default(),
         key_indexes: quorate_raft::KeyIndexes::new(Disk::default().vfs(), "/keys".into(), 0),
-        catch_up: CatchUp::new(0),
+        catch_up: BandwidthLimit::new(0),
         space: DiskSpace::new(0),
         changes: Changes::default(),
         transport: Arc::new(NoPeers),

@@ -12,7 +12,7 @@ use futures::future::{join, join_all};
 use quorate_cluster_config::{GroupId, PartitionId, ReplicaId, TopicOptions};
 use quorate_metadata::{MetadataState, TopicRow};
 use quorate_protocol::Condition;
-use quorate_raft::{CatchUp, CleanerLimits, CompactionStatus, PartitionReplica, PassError, PassSummary, every};
+use quorate_raft::{BandwidthLimit, CleanerLimits, CompactionStatus, PartitionReplica, PassError, PassSummary, every};
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -34,7 +34,7 @@ static PASS_FAILED: Kind =
 pub(crate) async fn compact_partitions(member: Arc<Member>) {
     let config = &member.config.compaction;
     let memory_bytes = usize::try_from(config.memory).unwrap_or(usize::MAX) / Cleaner::PASSES_AT_ONCE;
-    let limits = CleanerLimits { memory_bytes, pace: CatchUp::new(config.bytes_per_second) };
+    let limits = CleanerLimits { memory_bytes, pace: BandwidthLimit::new(config.bytes_per_second) };
     join(find_due_passes(&member), join_all((0..Cleaner::PASSES_AT_ONCE).map(|_| run_passes(&member, &limits)))).await;
 }
 

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quorate_cluster_config::GroupId;
+use quorate_cluster_config::{GroupId, RateLimiter};
 use quorate_metadata::MetadataState;
 use quorate_raft::{PartitionReplica, Retention, every};
 use tokio::runtime::Handle;
@@ -18,6 +18,8 @@ const SPACE_INTERVAL: Duration = Duration::from_millis(500);
 const REPAIR_INTERVAL: Duration = Duration::from_secs(1);
 /// The rate limit for data fetched from peers to repair damaged logs.
 const REPAIR_BYTES_PER_SECOND: u64 = 64 << 20;
+/// The time of a fetch counts toward its pause up to this limit.
+const REPAIR_BURST: Duration = Duration::from_millis(250);
 /// The time for which retention waits for the newest metadata.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of partitions checked for expired records concurrently.
@@ -129,12 +131,11 @@ pub(crate) async fn repair_damage(member: Arc<Member>) {
         for replica in damaged {
             let runtime = Handle::current();
             let repair = move || {
-                let started = Instant::now();
-                let mut fetched = 0;
+                let mut rate = RateLimiter::new(REPAIR_BURST);
                 replica.raft().repair_damage(&runtime, &mut |bytes| {
-                    fetched += bytes;
-                    let due = Duration::from_secs_f64(fetched as f64 / REPAIR_BYTES_PER_SECOND as f64);
-                    std::thread::sleep(due.saturating_sub(started.elapsed()));
+                    let now = Instant::now();
+                    let due = rate.take(bytes, REPAIR_BYTES_PER_SECOND as f64, now);
+                    std::thread::sleep(due.saturating_duration_since(now));
                 })
             };
             if tokio::task::spawn_blocking(repair).await.is_err() {

@@ -20,7 +20,7 @@ use super::{
     sizes::Sizes,
 };
 use crate::{
-    catch_up::CatchUp,
+    bandwidth_limit::BandwidthLimit,
     cold_reads::FetchError,
     partition::{PartitionReplica, machine::Committed, retention::ms},
     replica::{ProposalResult, ProposeError},
@@ -48,7 +48,7 @@ pub struct CleanerLimits {
     /// The memory for its keys and its marked records, in bytes.
     pub memory_bytes: usize,
     /// The rate limit for its reads. All passes of a node share it.
-    pub pace: CatchUp,
+    pub pace: BandwidthLimit,
 }
 
 impl CleanerLimits {

@@ -13,7 +13,7 @@ use quorate_faulty_vfs::{Disk, PowerCut};
 use quorate_log_engine::{EngineOptions, Log, LogEngine, LogOptions, RecoveredEntry, Recovery, ScrubOptions};
 use quorate_metadata::{KeyedBatches, LEVELS, MetadataCommand, MetadataState, NodePlace};
 use quorate_raft::{
-    AppendKind, AppendTicket, CatchUp, Changes, ColdReads, DiskSpace, Elections, Environment, MemoryStore,
+    AppendKind, AppendTicket, BandwidthLimit, Changes, ColdReads, DiskSpace, Elections, Environment, MemoryStore,
     MetadataReplica, PartitionReplica, RepairOutcome, ReplicaOpenError, ReplicaPhase, ReplicaRecord, ReplicaRecords,
     Role, SystemClock, WallClock,
 };
@@ -283,7 +283,7 @@ impl TestCluster {
             archives: Arc::default(),
             cold_reads: ColdReads::default(),
             key_indexes: quorate_raft::KeyIndexes::new(Disk::default().vfs(), "/keys".into(), 0),
-            catch_up: CatchUp::new(0),
+            catch_up: BandwidthLimit::new(0),
             space: node.space.clone(),
             changes: self.setup.changes.clone(),
             transport: Arc::new(Port { net: self.net.clone(), node: id }),
