@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_cluster_config::{PartitionId, limits};
+use quorate_cluster_config::PartitionId;
 use quorate_metadata::TopicAccess;
 use quorate_node_cluster::Member;
 use quorate_protocol::{ApiError, ErrorCode, KeyIndexInfo, KeyRequest, KeyResponse};
@@ -12,12 +12,11 @@ use quorate_record::partition_of_key;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{
-    access::Requirement,
     errors,
     locate::{confirmed_end, find_led},
     partitions::{
+        fetch_scope::FetchScope,
         keys::{SHOWN_KEY_BYTES_MAX, reject_misplaced, require_index, too_slow},
-        read::{attach_claim, claim_for_fetch, size},
     },
     session::ClientSession,
 };
@@ -29,16 +28,10 @@ const TRANSACTION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instant) -> Result<KeyResponse, ApiError> {
     let KeyRequest { partition: id, key, from, only_last, max_bytes, max_wait } = request;
     let member = session.member()?;
-    let budget = session.fetch_budget();
-    let bytes_max = session.account.fetch_bytes_max(max_bytes as usize);
-    if bytes_max == 0 || bytes_max > limits::FETCH_BYTES_MAX {
-        let message = format!("max_bytes is {bytes_max}; it must be between 1 and {}", limits::FETCH_BYTES_MAX);
-        return Err(ApiError::new(ErrorCode::InvalidRequest, message));
-    }
-    let overloaded =
-        || ApiError::new(ErrorCode::Overloaded, "the node has too many fetched records in flight; try again");
+    let scope = FetchScope::strict(session, max_bytes, max_wait)?.with_deadline(deadline);
+    let bytes_max = scope.bytes_max();
+    let until = scope.until();
     let replica = find_led(member, id)?;
-    let until = deadline.min(Instant::now() + max_wait.min(limits::FETCH_WAIT_MAX));
     let end = confirmed_end(&replica, id, deadline).await?;
     // A reader that waits for new records gets those that are held back in the same way.
     let needed_to = if max_wait.is_zero() { end } else { 0 };
@@ -63,7 +56,7 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
             Ok(downloaded) => downloaded.map_err(failed)?,
             Err(_) => return Err(timed_out().await),
         }
-        let mut claim = claim_for_fetch(&budget, bytes_max, until).await.ok_or_else(overloaded)?;
+        let mut reservation = scope.reserve().await?;
         let read = async {
             match partitions {
                 Some(partitions) => replica.read_key(partitions, &query).await,
@@ -79,7 +72,7 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
             // The next request would need later records, too, so the read of a busy key must finish in this one.
             needs_all = true;
             if Instant::now() + 2 * TRANSACTION_POLL_INTERVAL < deadline {
-                drop((batches, claim));
+                drop((batches, reservation));
                 sleep(TRANSACTION_POLL_INTERVAL).await;
                 find_led(member, id)?;
                 continue;
@@ -92,7 +85,7 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
         let retained = replica.log_start_offset()..replica.high_watermark();
         let is_in_range = (retained.start..=retained.end).contains(&from) || from == 0;
         if batches.is_empty() && is_complete && is_in_range && Instant::now() < until {
-            drop(claim);
+            drop(reservation);
             query.from = next_offset;
             query.needs_last_offset = false;
             known_last = last_offset;
@@ -114,13 +107,9 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
                 last_offset,
             });
         }
-        // The last batch may exceed the limit.
-        claim.merge(budget.try_claim(size(&batches).saturating_sub(claim.units())).ok_or_else(overloaded)?);
-        // The permission may have been revoked during the wait.
-        let requirement = Requirement::Topic { id: id.topic, named: None, access: TopicAccess::Read };
-        session.access.check(&member.metadata.state(), requirement)?;
-        session.count_fetched(size(&batches));
-        let batches = attach_claim(batches, claim).into();
+        // The last batch may exceed the limit. The client repeats the read if no memory is free for it.
+        let records = reservation.hold(batches).map_err(|_| scope.overloaded())?;
+        let batches = scope.permit(id.topic)?.release(records).into();
         let is_indexed = partitions.is_some();
         return Ok(KeyResponse { batches, next_offset, retained, is_complete, is_indexed, last_offset });
     }

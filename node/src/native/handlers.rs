@@ -27,6 +27,7 @@ use quorate_protocol::{
 use tarpc::context::Context;
 use tokio::time::Instant;
 
+use super::fetch::FetchKind;
 use super::{fetch, parked_fetches, server::Server, transactions};
 
 impl QuorateApi for Server {
@@ -227,24 +228,19 @@ impl QuorateApi for Server {
     }
 
     async fn fetch(self, context: Context, request: FetchRequest) -> Result<FetchResponse, ApiError> {
-        let client = (self.version, Gaps::Unsupported, Isolation::Committed);
-        let fetched = fetch::fetch(&self.session, client, request, work_until(context.deadline)).await;
+        let kind = FetchKind { version: self.version, gaps: Gaps::Unsupported, isolation: Isolation::Committed };
+        let fetched = fetch::fetch(&self.session, kind, request, work_until(context.deadline)).await;
         fetched.map(|sparse| sparse.response).map_err(|error| error.for_version(self.version))
     }
 
     async fn fetch_sparse(self, context: Context, request: FetchRequest) -> Result<SparseFetchResponse, ApiError> {
-        fetch::fetch(
-            &self.session,
-            (self.version, Gaps::Reported, Isolation::Committed),
-            request,
-            work_until(context.deadline),
-        )
-        .await
+        let kind = FetchKind { version: self.version, gaps: Gaps::Reported, isolation: Isolation::Committed };
+        fetch::fetch(&self.session, kind, request, work_until(context.deadline)).await
     }
 
     async fn fetch_uncommitted(self, context: Context, request: FetchRequest) -> Result<SparseFetchResponse, ApiError> {
-        let client = (self.version, Gaps::Reported, Isolation::Uncommitted);
-        fetch::fetch(&self.session, client, request, work_until(context.deadline)).await
+        let kind = FetchKind { version: self.version, gaps: Gaps::Reported, isolation: Isolation::Uncommitted };
+        fetch::fetch(&self.session, kind, request, work_until(context.deadline)).await
     }
 
     async fn transactions_topic(self, context: Context, create: bool) -> Result<Option<TopicId>, ApiError> {

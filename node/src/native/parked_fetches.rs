@@ -8,10 +8,8 @@ use std::{iter::zip, sync::Arc};
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use quorate_cluster_config::{PartitionId, limits};
-use quorate_metadata::TopicAccess;
 use quorate_node_broker::{
-    access::{Access, Requirement},
-    partitions::read::{PartitionReader, SharedBatches, attach_claim},
+    partitions::{fetch_scope::FetchScope, read::PartitionReader},
     session::ClientSession,
 };
 use quorate_node_cluster::{Member, budget::ClientBudget};
@@ -93,13 +91,12 @@ pub(super) async fn fetch_any(
     request: FetchAnyRequest,
     deadline: Instant,
 ) -> Result<FetchAnyResponse, ApiError> {
-    let until = deadline.min(Instant::now() + request.max_wait.min(limits::FETCH_WAIT_MAX));
     let member = session.member()?;
-    let access = &session.access;
+    let scope = FetchScope::new(session, member, RESPONSE_BYTES_MAX, request.max_wait).with_deadline(deadline);
     let slots = session.parking_budget();
-    let new = request.fetches.into_iter().map(|fetch| park(member, &slots, access, version, fetch));
-    match parked.wait(request.restart, new, until).await {
-        Some(completed) => Ok(respond(member, session, version, &completed)),
+    let new = request.fetches.into_iter().map(|fetch| park(member, &scope, &slots, version, fetch));
+    match parked.wait(request.restart, new, scope.until()).await {
+        Some(completed) => Ok(respond(member, &scope, version, &completed)),
         None => {
             let message = format!("a connection can have at most {PARKED_FETCHES_MAX} parked fetches");
             Err(ApiError::new(ErrorCode::InvalidRequest, message))
@@ -107,21 +104,18 @@ pub(super) async fn fetch_any(
     }
 }
 
-/// Opens a reader for a fetch if the client may read the topic. Permissions may have changed since the fetch was
-/// parked.
-fn reader(member: &Arc<Member>, access: &Access, fetch: &ParkedFetch) -> Result<PartitionReader, ApiError> {
-    let requirement = Requirement::Topic { id: fetch.topic, named: None, access: TopicAccess::Read };
-    access.check(&member.metadata.state(), requirement)?;
+fn reader(member: &Arc<Member>, version: u16, fetch: &ParkedFetch) -> Result<PartitionReader, ApiError> {
     let id = PartitionId { topic: fetch.topic, index: fetch.partition };
-    PartitionReader::open(member, id, fetch.offset, fetch.serve_from)
+    Ok(PartitionReader::open(member, id, fetch.offset, fetch.serve_from)?.for_version(version))
 }
 
 /// Parks a fetch until its partition has records, or this node can no longer serve it.
-fn park(member: &Arc<Member>, slots: &ClientBudget, access: &Access, version: u16, fetch: ParkedFetch) -> New {
-    let reader = reader(member, access, &fetch).and_then(|reader| reader.finish(true).map(|()| reader));
+fn park(member: &Arc<Member>, scope: &FetchScope<'_>, slots: &ClientBudget, version: u16, fetch: ParkedFetch) -> New {
+    let reader = scope.permit(fetch.topic).and_then(|_| reader(member, version, &fetch));
+    let reader = reader.and_then(|reader| reader.finish(true).map(|()| reader));
     // If no slot is free, the client falls back to a separate fetch for this partition.
     let (Ok(reader), Some(slot)) = (reader, slots.try_claim(1)) else { return Err(fetch) };
-    let changed = reader.for_version(version).changed(fetch.offset);
+    let changed = reader.changed(fetch.offset);
     Ok(async move {
         let _slot = slot;
         changed.await;
@@ -131,26 +125,21 @@ fn park(member: &Arc<Member>, slots: &ClientBudget, access: &Access, version: u1
 }
 
 /// Builds the response for completed fetches, with as many batches as fit.
-fn respond(member: &Arc<Member>, session: &ClientSession, version: u16, completed: &[ParkedFetch]) -> FetchAnyResponse {
+fn respond(member: &Arc<Member>, scope: &FetchScope<'_>, version: u16, completed: &[ParkedFetch]) -> FetchAnyResponse {
     let mut response = FetchAnyResponse::without_batches(completed.iter().copied());
-    let Some(claim) = session.fetch_budget().try_claim(RESPONSE_BYTES_MAX) else {
+    let Some(mut batches) = scope.cached_response(RESPONSE_BYTES_MAX) else {
         // The client's next fetches wait for memory.
         return response;
     };
-    let mut batches = SharedBatches::default();
-    let mut remaining = RESPONSE_BYTES_MAX;
     for (fetch, entry) in zip(completed, &mut response.answers) {
-        let Ok(reader) = reader(member, &session.access, fetch) else { continue };
-        let reader = reader.for_version(version);
+        let Ok(reader) = reader(member, version, fetch) else { continue };
         let high_watermark = reader.visible_end();
-        if let Some(size) = reader.read_cached(fetch.max_bytes as usize, remaining, &mut batches) {
-            remaining -= size;
+        if let Some(size) = batches.add(&reader, fetch.max_bytes as usize) {
             entry.size = size as u32;
             entry.high_watermark = high_watermark;
         }
     }
-    session.count_fetched(RESPONSE_BYTES_MAX - remaining);
-    response.batches = attach_claim(batches.into_parts(), claim).into();
+    response.batches = batches.finish().into();
     response
 }
 

@@ -2,18 +2,20 @@
 
 use std::time::Duration;
 
-use quorate::{Grant, Login, Name, Secret};
+use quorate::{Grant, Login, Name, Secret, TopicConfig, TopicName};
 use quorate_kafka_protocol::{
     ErrorCode,
     messages::{
         ConsumerGroupHeartbeatRequest, DeleteTopicsRequest, DescribeConfigsRequest, DescribeConfigsRequestResource,
-        FindCoordinatorRequest, ListGroupsRequest, MetadataRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
+        FetchResponse, FindCoordinatorRequest, ListGroupsRequest, MetadataRequest, SaslAuthenticateRequest,
+        SaslHandshakeRequest,
     },
 };
+use quorate_record::Record;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    client::{Client, NO_BATCH, PATIENCE, fetch},
+    client::{Client, NO_BATCH, PATIENCE, fetch, records},
     server::Server,
 };
 
@@ -34,6 +36,39 @@ pub(crate) async fn log_in(server: &Server, user: &str, secret: &Secret) -> Clie
 pub(crate) async fn topics(client: &mut Client) -> Vec<String> {
     let all = client.call(12, &MetadataRequest::default()).await.topics;
     all.into_iter().filter_map(|topic| topic.name).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_waiting_fetch_gets_no_record_that_was_written_after_a_revocation() {
+    let (server, _) = crate::logins::closed().await;
+    let owner = server.owner().await;
+    for (user, topic, kept, code) in [
+        ("bob", "hidden", "read group:billing", ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+        ("carl", "visible", "monitor", ErrorCode::TOPIC_AUTHORIZATION_FAILED),
+    ] {
+        let name = TopicName::parse(topic).unwrap();
+        let config = TopicConfig { partitions: 1, replication_factor: 1, ..TopicConfig::default() };
+        owner.create_topic(&name, config).await.unwrap();
+        let producer = owner.producer(&name).build().await.unwrap();
+        let append = async || producer.send(Record::new("cup", 1).into()).await.unwrap().await.unwrap();
+        append().await;
+        let grants = [format!("read {topic}").as_str(), kept].map(|text| Grant::parse(text).unwrap());
+        let secret = owner.create_user(&Name::parse(user).unwrap(), &grants, None).await.unwrap();
+        let mut client = log_in(&server, user, &secret).await;
+
+        // Requests are handled in order, so the second one waits once the first has its response.
+        let immediate = client.send(12, &fetch(topic, [(0, 0)], Duration::ZERO)).await;
+        let waiting = client.send(12, &fetch(topic, [(0, 1)], PATIENCE)).await;
+        let before: FetchResponse = client.receive(&immediate).await;
+        assert_eq!(records(&before.responses[0].partitions[0]).len(), 1);
+        owner.revoke_grant(&Name::parse(user).unwrap(), &grants[..1]).await.unwrap();
+        append().await;
+
+        let after: FetchResponse = client.receive(&waiting).await;
+        let partition = &after.responses[0].partitions[0];
+        assert_eq!((partition.error_code, records(partition)), (code, Vec::new()), "{topic}");
+    }
+    server.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -73,7 +108,7 @@ async fn a_missing_right_has_its_own_error_and_what_one_may_not_see_does_not_exi
     let mut watching = log_in(&server, "carl", &secret).await;
     // The node creates the audit topic some time after the first user.
     let deadline = Instant::now() + PATIENCE;
-    while let Err(error) = admin.topic(&quorate::TopicName::audit()).await {
+    while let Err(error) = admin.topic(&TopicName::audit()).await {
         assert!(Instant::now() < deadline, "{error}");
         sleep(Duration::from_millis(20)).await;
     }

@@ -1,12 +1,9 @@
 //! The read path of all protocols.
 //!
-//! [`PartitionReader`] decides which replica may serve a read and which records are visible. A protocol decides only
-//! how its fetches wait for records.
+//! [`PartitionReader`] decides which replica may serve a read and which records are visible. The rules for a whole
+//! request are in `fetch_scope.rs`. A protocol decides only how its fetches wait for records.
 
-use std::{
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::sync::{Arc, Weak};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::{
@@ -15,10 +12,7 @@ use futures::{
 };
 use quorate_cluster_config::PartitionId;
 use quorate_log_engine::{Frame, FrameKind};
-use quorate_node_cluster::{
-    Member,
-    budget::{Claim, ClientBudget},
-};
+use quorate_node_cluster::Member;
 use quorate_protocol::{
     APPEND_TIMES_SINCE, ApiError, CompactedRange, ErrorCode, Isolation, ServeFrom, TRANSACTIONS_SINCE,
 };
@@ -31,8 +25,6 @@ use crate::{
     locate::{confirmed_end, find},
 };
 
-/// The minimum time that a fetch waits for memory before it is rejected.
-const CLAIM_WAIT_MIN: Duration = Duration::from_secs(1);
 /// Batches below this size are copied into one buffer, which is cheaper than a separate part of the response.
 const JOINED_BELOW: usize = 16 << 10;
 
@@ -73,9 +65,9 @@ pub enum Gaps {
 
 /// Record batches in their wire format, with offsets and leader epochs filled in.
 #[derive(Debug)]
-pub struct Batches {
+pub struct Batches<P = Vec<Bytes>> {
     /// The bytes, in order. Large batches are not copied.
-    pub parts: Vec<Bytes>,
+    pub parts: P,
     /// True if more visible records follow.
     pub is_cut: bool,
     /// Present if gaps are [reported](Gaps::Reported), and the read may have any.
@@ -84,12 +76,11 @@ pub struct Batches {
 
 /// The batches of several partitions that share one response.
 #[derive(Debug, Default)]
-pub struct SharedBatches(Vec<([u8; UNPROTECTED_SIZE], Bytes)>);
+pub(super) struct SharedBatches(Vec<([u8; UNPROTECTED_SIZE], Bytes)>);
 
 impl SharedBatches {
     /// Returns the bytes of all batches, in the order in which they were read.
-    #[must_use]
-    pub fn into_parts(self) -> Vec<Bytes> {
+    pub(super) fn into_parts(self) -> Vec<Bytes> {
         parts(self.0)
     }
 }
@@ -142,6 +133,11 @@ impl PartitionReader {
     /// Returns true if the client stops at the last stable offset. One without transactions gets its error instead.
     fn is_stable(&self) -> bool {
         self.isolation == Isolation::Committed && self.has_transactions
+    }
+
+    /// The partition that it reads.
+    pub(super) fn partition(&self) -> PartitionId {
+        self.id
     }
 
     /// The current term of the replica.
@@ -334,7 +330,7 @@ impl PartitionReader {
 
     /// Reads visible batches from memory only, and adds them to `to` if they fit into `space` bytes. Returns their
     /// size, or `None` if nothing was added. Includes the check of [`finish`](Self::finish).
-    pub fn read_cached(&self, bytes_max: usize, space: usize, to: &mut SharedBatches) -> Option<usize> {
+    pub(super) fn read_cached(&self, bytes_max: usize, space: usize, to: &mut SharedBatches) -> Option<usize> {
         let mut frames = self.replica.read_recent(self.offset, bytes_max.min(space));
         self.cut_at_transaction(&mut frames);
         let batches = self.visible_batches(frames);
@@ -384,25 +380,6 @@ fn unreadable(id: PartitionId, offset: u64, error: &FetchError) -> ApiError {
     }
 }
 
-/// Claims memory for the maximum size of a fetch. Returns `None` on timeout.
-pub async fn claim_for_fetch(budget: &ClientBudget, bytes_max: usize, until: Instant) -> Option<Claim> {
-    // A fetch that need not wait for records may still have to wait for memory.
-    let until = until.max(Instant::now() + CLAIM_WAIT_MIN);
-    tokio::time::timeout_at(until, budget.claim(bytes_max)).await.ok()
-}
-
-/// Attaches the claim to the last part, so that it is released when that part is written to the client's socket or
-/// dropped.
-pub fn attach_claim(mut parts: Vec<Bytes>, mut claim: Claim) -> Vec<Bytes> {
-    // Release the unused part of the claim. The data that was read takes at most twice its size in memory
-    // (`ColdRead::run`).
-    claim.shrink(size(&parts));
-    if let Some(last) = parts.pop() {
-        parts.push(quorate_node_cluster::budget::attach(last, claim));
-    }
-    parts
-}
-
 /// Returns the total size of the parts in bytes.
 pub fn size(parts: &[Bytes]) -> usize {
     parts.iter().map(Bytes::len).sum()
@@ -428,12 +405,8 @@ fn parts<const N: usize>(batches: Vec<([u8; N], Bytes)>) -> Vec<Bytes> {
 }
 
 #[cfg(test)]
-#[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
-    use quorate_node_cluster::budget::Budget;
-
     use super::*;
-    use crate::testing::origin;
 
     #[test]
     fn small_batches_are_joined_and_large_ones_are_not_copied() {
@@ -448,22 +421,5 @@ mod tests {
             (large.as_ptr(), &b"asmallbsmallc"[..], &b"dsmall"[..])
         );
         assert!(super::parts::<1>(Vec::new()).is_empty());
-    }
-
-    #[tokio::test]
-    async fn the_claim_covers_the_bytes_read_and_is_released_with_the_last_part() {
-        let all = Budget::new(1_000);
-        let budget = all.of(origin(1));
-        let claim = budget.try_claim(600).unwrap();
-        let parts = attach_claim(vec![Bytes::from(vec![1; 100]), Bytes::from(vec![2; 50])], claim);
-        assert_eq!(all.free(), 850, "the unused part is released immediately");
-        let [first, last] = parts.try_into().unwrap();
-        drop(first);
-        assert_eq!(all.free(), 850);
-        drop(last);
-        assert_eq!(all.free(), 1_000);
-        let claim = budget.try_claim(600).unwrap();
-        assert!(attach_claim(Vec::new(), claim).is_empty());
-        assert_eq!(all.free(), 1_000, "nothing was read");
     }
 }

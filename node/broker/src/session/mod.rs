@@ -164,7 +164,7 @@ impl ClientSession {
     }
 
     /// Counts the records of a fetch response, in the metrics and against the user's quota.
-    pub fn count_fetched(&self, bytes: usize) {
+    pub(crate) fn count_fetched(&self, bytes: usize) {
         COUNTERS.fetched_bytes.fetch_add(bytes as u64, Relaxed);
         self.account.charge_fetch(bytes);
     }

@@ -7,7 +7,6 @@
 
 use std::{cmp::Ordering, sync::Arc, time::Duration};
 
-use bytes::Bytes;
 use futures::{FutureExt, StreamExt, future::Either, stream::FuturesUnordered};
 use quorate_cluster_config::{NodeId, PartitionId, TopicId, limits};
 use quorate_kafka_protocol::{
@@ -16,12 +15,13 @@ use quorate_kafka_protocol::{
 };
 use quorate_metadata::MetadataState;
 use quorate_node_broker::partitions::{
+    fetch_memory::{HeldRecords, ReadTotals, Readable},
+    fetch_scope::{FetchScope, ReadPermit},
     racks::{LocalFollower, RackView},
     read::{Batches, Delay, Gaps, PartitionReader},
-    read_many::{ReadTotals, Readable, fill},
 };
 use quorate_node_cluster::{Member, budget::ClientBudget};
-use quorate_protocol::{Isolation, ServeFrom};
+use quorate_protocol::{ApiError, ErrorCode as ApiCode, Isolation, ServeFrom};
 use tokio::{
     task::consume_budget,
     time::{Instant, sleep, sleep_until, timeout_at},
@@ -55,6 +55,15 @@ const MARKERS_SINCE: i16 = 5;
 /// The last version of kafka-go's reader.
 const KAFKA_GO_VERSION: i16 = 10;
 
+/// One topic of a fetch.
+struct TopicFetch {
+    name: String,
+    uuid: u128,
+    id: Result<TopicId, ErrorCode>,
+    /// The number of its partitions in the request.
+    partitions: usize,
+}
+
 /// One partition of a fetch.
 struct PartitionFetch {
     index: i32,
@@ -65,7 +74,7 @@ struct PartitionFetch {
     reader: Result<PartitionReader, KafkaError>,
     /// The end of the visible records at the last refresh: the high watermark, or the last stable offset.
     visible_end: u64,
-    records: Vec<Bytes>,
+    records: HeldRecords,
     /// Set while its records are throttled, or on their way from the archive. The other partitions do not wait for that.
     delay: Option<Delay>,
     /// Set if a follower serves the partition.
@@ -80,8 +89,6 @@ pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Fram
     let (mut request, claim) = frame.decode::<FetchRequest>()?;
     request_limits::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
     let gaps = if may_deliver_markers(header.version, &request) { Gaps::FilledBehind } else { Gaps::Filled };
-    let max_bytes = session.client.account.fetch_bytes_max(usize::try_from(request.max_bytes).unwrap_or(0));
-    request.max_bytes = i32::try_from(max_bytes).unwrap_or(i32::MAX);
     let current = session.fetch_session.lock().take();
     let budget = session.client.fetch_session_budget();
     let mut response = match FetchSession::expand(current, &mut request, header.version, &budget) {
@@ -103,7 +110,6 @@ pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Fram
     add_leader_hints(session, header.version, &mut response);
     let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
     let records: usize = partitions.filter_map(|partition| partition.records.as_ref()).map(Records::len).sum();
-    session.client.count_fetched(records);
     session.encode(&header, response, records).await
 }
 
@@ -139,13 +145,12 @@ fn add_leader_hints(session: &Session, version: i16, response: &mut FetchRespons
 
 /// Returns the response once `min_bytes` are available or `max_wait_ms` has elapsed.
 async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest, gaps: Gaps) -> FetchResponse {
-    let budget = &session.client.fetch_budget();
     let names = &session.names;
     let turn = session.next_fetch();
     let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
-    let until = Instant::now() + max_wait.min(limits::FETCH_WAIT_MAX);
-    let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).clamp(1, limits::FETCH_BYTES_MAX);
-    let bytes_min = usize::try_from(request.min_bytes).unwrap_or(0).min(bytes_max);
+    let scope = FetchScope::new(&session.client, member, usize::try_from(request.max_bytes).unwrap_or(0), max_wait);
+    let until = scope.until();
+    let bytes_min = usize::try_from(request.min_bytes).unwrap_or(0).min(scope.bytes_max());
     let state = member.metadata.state();
     let isolation = super::isolation(request.isolation_level);
     let rack = Some(request.rack_id.as_str()).filter(|rack| !rack.is_empty());
@@ -167,10 +172,16 @@ async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest, 
                 found.and_then(|id| seen.add(id, requested.partition)),
                 requested,
                 rack.as_ref(),
-                (isolation, gaps),
+                isolation,
+                gaps,
             ));
         }
-        topics.push((topic.topic, topic.topic_id, topic.partitions.len()));
+        topics.push(TopicFetch {
+            name: topic.topic,
+            uuid: topic.topic_id,
+            id: found,
+            partitions: topic.partitions.len(),
+        });
     }
     drop::<Arc<MetadataState>>(state);
     drop(rack);
@@ -186,24 +197,32 @@ async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest, 
         // Rotate the starting partition, because one batch may fill the whole response.
         let first = turn % ready.len().max(1);
         ready.rotate_left(first);
-        let capacity =
-            ready.iter().fold(0_usize, |sum, partition| sum.saturating_add(partition.bytes_max)).min(bytes_max);
-        let found = if ready.is_empty() { ReadTotals::default() } else { fill(budget, ready, capacity, until).await };
+        let capacity = ready.iter().fold(0_usize, |sum, partition| sum.saturating_add(partition.bytes_max));
+        let found = if ready.is_empty() { ReadTotals::default() } else { scope.read_many(ready, capacity).await };
         let is_urgent = fetches.iter().any(|partition| partition.reader.is_err() || partition.preferred.is_some());
         if found.bytes >= bytes_min || found.is_cut || is_urgent || is_late {
             break;
         }
         // Release the records' memory while waiting. They are read again together with the new ones.
-        fetches.iter_mut().for_each(|partition| partition.records.clear());
+        fetches.iter_mut().for_each(|partition| partition.records = HeldRecords::default());
         wait(found, changed(&session.client.parking_budget(), &fetches), until).await;
     }
-    let mut fetches = fetches.into_iter().map(|partition| partition.into_response(isolation));
-    let responses = topics.into_iter().map(|(topic, topic_id, count)| FetchResponseTopic {
-        topic,
-        topic_id,
-        partitions: fetches.by_ref().take(count).collect(),
+    let mut fetches = fetches.into_iter();
+    let responses = topics.into_iter().map(|topic| {
+        let permit = topic.id.and_then(|id| scope.permit(id).map_err(denial_code));
+        let partitions = fetches.by_ref().take(topic.partitions);
+        let partitions = partitions.map(|partition| partition.into_response(permit, isolation)).collect();
+        FetchResponseTopic { topic: topic.name, topic_id: topic.uuid, partitions }
     });
     FetchResponse { responses: responses.collect(), ..FetchResponse::default() }
+}
+
+/// Returns the code for a topic whose permission was revoked during the wait.
+fn denial_code(denial: ApiError) -> ErrorCode {
+    match denial.code {
+        ApiCode::NotAuthorized => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        _ => KafkaError::from(denial).code,
+    }
 }
 
 /// Waits for a change after a read that returned too few bytes.
@@ -234,7 +253,8 @@ impl PartitionFetch {
         topic: Result<TopicId, ErrorCode>,
         requested: &FetchRequestPartition,
         rack: Option<&RackView>,
-        (isolation, gaps): (Isolation, Gaps),
+        isolation: Isolation,
+        gaps: Gaps,
     ) -> Self {
         let offset = u64::try_from(requested.fetch_offset).map_err(|_| ErrorCode::OFFSET_OUT_OF_RANGE);
         let id = topic.and_then(|topic| Ok(PartitionId { topic, index: names::partition(requested.partition)? }));
@@ -256,7 +276,7 @@ impl PartitionFetch {
             reader: reader().map(|reader: PartitionReader| reader.with_isolation(isolation).with_gaps(gaps)),
             visible_end: 0,
             delay: None,
-            records: Vec::new(),
+            records: HeldRecords::default(),
             follower,
             preferred: rack.and_then(|rack| rack.preferred_follower(id.ok()?, offset.ok()?)),
         }
@@ -299,16 +319,17 @@ impl PartitionFetch {
         }
     }
 
-    fn into_response(self, isolation: Isolation) -> FetchResponsePartition {
+    fn into_response(self, permit: Result<ReadPermit<'_>, ErrorCode>, isolation: Isolation) -> FetchResponsePartition {
         let Self { index, offset, reader, records, follower, preferred, .. } = self;
         let broker = |node: Option<NodeId>| node.and_then(names::broker).unwrap_or(-1);
         let finished = reader.and_then(|reader| {
-            reader.finish(records.is_empty())?;
+            let permit = permit?;
+            reader.finish(records.size() == 0)?;
             let is_early = follower.is_some() && offset > reader.high_watermark();
-            if is_early { Err(ErrorCode::OFFSET_NOT_AVAILABLE.into()) } else { Ok(reader) }
+            if is_early { Err(ErrorCode::OFFSET_NOT_AVAILABLE.into()) } else { Ok((reader, permit)) }
         });
         match finished {
-            Ok(reader) => {
+            Ok((reader, permit)) => {
                 // Read first, so that it cannot exceed the high watermark.
                 let last_stable_offset = reader.stable_end().cast_signed();
                 FetchResponsePartition {
@@ -318,7 +339,7 @@ impl PartitionFetch {
                     aborted_transactions: (isolation == Isolation::Committed).then(Vec::new),
                     log_start_offset: reader.log_start_offset().cast_signed(),
                     preferred_read_replica: broker(preferred),
-                    records: Some(records.into()),
+                    records: Some(permit.release(records).into()),
                     ..FetchResponsePartition::default()
                 }
             }
@@ -352,8 +373,8 @@ impl Readable for PartitionFetch {
         }
     }
 
-    fn keep(&mut self, batches: Vec<Bytes>) {
-        self.records = batches;
+    fn keep(&mut self, records: HeldRecords) {
+        self.records = records;
     }
 }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorate_kafka_protocol::{ErrorCode, RequestHeader, Response, encode_response};
 use quorate_node_broker::{
     limits::{ClientMemory, MemoryTimeout},
-    partitions::read::{attach_claim, size},
+    partitions::{fetch_memory::attach_claim, read::size},
 };
 use quorate_node_cluster::budget::Claim;
 
