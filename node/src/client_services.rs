@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorate_metadata::AuditRecord;
 use quorate_node_broker::{Broker, audit, quotas};
-use quorate_node_cluster::{ClientServices, Member, net::Stream, peers::PeerFailure};
+use quorate_node_cluster::{ClientServices, JoinedNode, net::Stream, peers::PeerFailure};
 use quorate_protocol::AnonymousClient;
 
 use crate::listener::forwarded;
@@ -19,31 +19,31 @@ impl ClientServices for BrokerServices {
         Box::pin(forwarded::serve_forwarded(self.0.clone(), stream))
     }
 
-    fn anonymous_clients(&self, member: &Member) -> Vec<AnonymousClient> {
-        quotas::anonymous_clients(member, &self.0.usage)
+    fn anonymous_clients(&self, joined: &JoinedNode) -> Vec<AnonymousClient> {
+        quotas::anonymous_clients(joined, &self.0.usage)
     }
 
     fn append_audit<'a>(
         &self,
-        member: &'a Member,
+        joined: &'a JoinedNode,
         records: &'a [AuditRecord],
     ) -> BoxFuture<'a, Result<(), PeerFailure>> {
-        Box::pin(audit::append_here(member, records))
+        Box::pin(audit::append_here(joined, records))
     }
 
     fn archive_call<'a>(
         &'a self,
-        member: &'a Arc<Member>,
+        joined: &'a Arc<JoinedNode>,
         request: Bytes,
     ) -> BoxFuture<'a, Result<Bytes, PeerFailure>> {
-        Box::pin(self.0.archive.serve_peer(member, request))
+        Box::pin(self.0.archive.serve_peer(joined, request))
     }
 
     fn transaction_call<'a>(
         &'a self,
-        member: &'a Arc<Member>,
+        joined: &'a Arc<JoinedNode>,
         request: Bytes,
     ) -> BoxFuture<'a, Result<Bytes, PeerFailure>> {
-        Box::pin(self.0.transactions.serve_peer(member, request))
+        Box::pin(self.0.transactions.serve_peer(joined, request))
     }
 }

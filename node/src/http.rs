@@ -111,21 +111,21 @@ async fn read_prefix(
     stream.read_exact(&mut first).await?;
     if is_tls(first[0]) {
         let certificates = broker.cluster.certificates();
-        let has_registered = broker.cluster.member().is_some_and(|member| member.metadata.state().has_client_keys());
+        let has_registered = broker.cluster.joined().is_some_and(|joined| joined.metadata.state().has_client_keys());
         let request = certificates.request_for_browsers(has_registered);
         let (secured, binding) = certificates.http_port.accept_with(Prefixed::new(first, stream), request).await?;
         caller.channel = Channel::Tls { binding };
         let certificate = presented_certificate(&secured, from.ip());
         stream = Box::new(secured);
         if let Some(certificate) = certificate
-            && let Some(member) = broker.cluster.member()
+            && let Some(joined) = broker.cluster.joined()
         {
-            caller.who = broker.logins.identify_certificate(member, from.ip(), &certificate);
+            caller.who = broker.logins.identify_certificate(joined, from.ip(), &certificate);
             // Later layers see only the user name, which other certificates may share, so watch the key here.
             if matches!(caller.who, Identity::Certified(_)) {
-                let member = member.clone();
+                let joined = joined.clone();
                 let key = certificate.key();
-                stream = Box::new(RevocableStream::new(stream, async move { until_key_is_known(&member, key).await }));
+                stream = Box::new(RevocableStream::new(stream, async move { until_key_is_known(&joined, key).await }));
             }
         }
         stream.read_exact(&mut first).await?;

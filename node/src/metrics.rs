@@ -16,7 +16,7 @@ use std::{
 
 use quorate_log_engine::SYNC_TIME_BOUNDS_US;
 use quorate_node_broker::{Broker, counters::COUNTERS, load::Resource};
-use quorate_node_cluster::{HealingCounters, Member, monitor::exposure::open_address_of};
+use quorate_node_cluster::{HealingCounters, JoinedNode, monitor::exposure::open_address_of};
 use quorate_protocol::{NodeInfo, NodeState};
 use quorate_raft::{Role, WallClock};
 
@@ -28,28 +28,28 @@ pub(crate) fn render(broker: &Broker) -> String {
     let mut samples = Samples::default();
     samples.add(&catalog::BUILD_INFO, &[env!("CARGO_PKG_VERSION"), broker.cluster.commit().unwrap_or_default()], 1);
     requests::collect(&mut samples);
-    if let Some(member) = broker.cluster.member() {
-        collect_cluster(&mut samples, member);
-        collect_health(&mut samples, member);
-        collect_storage(&mut samples, member);
-        collect_clients(&mut samples, broker, member);
+    if let Some(joined) = broker.cluster.joined() {
+        collect_cluster(&mut samples, joined);
+        collect_health(&mut samples, joined);
+        collect_storage(&mut samples, joined);
+        collect_clients(&mut samples, broker, joined);
         collect_load(&mut samples, broker);
-        archive::collect(&mut samples, broker, member);
-        let mut series = topics::TopicSeries::take(broker, member);
+        archive::collect(&mut samples, broker, joined);
+        let mut series = topics::TopicSeries::take(broker, joined);
         let mut unused = series.unused();
-        series.left_out += transactions::collect(&mut samples, member, &mut unused);
-        series.left_out += compaction::collect(&mut samples, member, unused);
+        series.left_out += transactions::collect(&mut samples, joined, &mut unused);
+        series.left_out += compaction::collect(&mut samples, joined, unused);
         series.collect(&mut samples);
     }
     samples.render()
 }
 
-fn collect_cluster(samples: &mut Samples, member: &Member) {
-    let info = member.cluster_info(|_, _| true);
+fn collect_cluster(samples: &mut Samples, joined: &JoinedNode) {
+    let info = joined.cluster_info(|_, _| true);
     let own = |count: fn(&NodeInfo) -> u32| {
-        info.nodes.iter().find(|node| node.id == member.identity.node).map_or(0.0, |node| f64::from(count(node)))
+        info.nodes.iter().find(|node| node.id == joined.identity.node).map_or(0.0, |node| f64::from(count(node)))
     };
-    let leads_metadata = member.metadata.raft().status().role == Role::Leader && info.metadata_leader.is_some();
+    let leads_metadata = joined.metadata.raft().status().role == Role::Leader && info.metadata_leader.is_some();
     for (metric, value) in [
         (&catalog::UNDER_REPLICATED_PARTITIONS, f64::from(info.under_replicated_partition_count)),
         (&catalog::LEADERLESS_PARTITIONS, f64::from(info.leaderless_partition_count)),
@@ -59,18 +59,18 @@ fn collect_cluster(samples: &mut Samples, member: &Member) {
         (&catalog::FAILED_REPLICA_COUNT, own(|node| node.failed_replica_count)),
         (&catalog::NODES, info.nodes.len() as f64),
         (&catalog::NODES_DOWN, info.nodes.iter().filter(|node| node.state == NodeState::Down).count() as f64),
-        (&catalog::SUSPECTED_NODES, member.detector.suspects().len() as f64),
+        (&catalog::SUSPECTED_NODES, joined.detector.suspects().len() as f64),
         (&catalog::METADATA_LEADER, f64::from(leads_metadata)),
         (&catalog::METADATA_INDEX, info.metadata_index as f64),
-        (&catalog::MOVES, member.metadata.state().moves().count() as f64),
+        (&catalog::MOVES, joined.metadata.state().moves().count() as f64),
     ] {
         samples.add(metric, &[], value);
     }
-    samples.add(&catalog::ELECTIONS, &[], member.elections.load(Relaxed));
+    samples.add(&catalog::ELECTIONS, &[], joined.elections.load(Relaxed));
 }
 
-fn collect_health(samples: &mut Samples, member: &Member) {
-    let conditions = member.own_conditions();
+fn collect_health(samples: &mut Samples, joined: &JoinedNode) {
+    let conditions = joined.own_conditions();
     let unhealthy = conditions.iter().filter(|condition| condition.unhealthy).count();
     samples.add(&catalog::UNHEALTHY_CONDITIONS, &[], unhealthy as f64);
     samples.declare(&catalog::CONDITION);
@@ -78,33 +78,33 @@ fn collect_health(samples: &mut Samples, member: &Member) {
     for (kind, unhealthy) in kinds {
         samples.add(&catalog::CONDITION, &[kind, &unhealthy.to_string()], 1);
     }
-    samples.add(&catalog::FITNESS, &[member.healing.fitness().name()], 1);
-    let HealingCounters { demotions, reopens, rebuilds, rejoins } = &member.healing.counters;
+    samples.add(&catalog::FITNESS, &[joined.healing.fitness().name()], 1);
+    let HealingCounters { demotions, reopens, rebuilds, rejoins } = &joined.healing.counters;
     for (action, count) in [("demote", demotions), ("reopen", reopens), ("rebuild", rebuilds), ("rejoin", rejoins)] {
         samples.add(&catalog::HEALING_ACTIONS, &[action], count.load(Relaxed));
     }
-    samples.add(&catalog::OPEN_TO_EVERYONE, &[], f64::from(open_address_of(member).is_some()));
-    let ahead_ms = member.clock.ahead_ms();
+    samples.add(&catalog::OPEN_TO_EVERYONE, &[], f64::from(open_address_of(joined).is_some()));
+    let ahead_ms = joined.clock.ahead_ms();
     samples.add(&catalog::CLOCK_SHARED, &[], f64::from(ahead_ms.is_some()));
     if let Some(ahead_ms) = ahead_ms {
         samples.add(&catalog::CLOCK_OFFSET_SECONDS, &[], ahead_ms as f64 / 1e3);
     }
-    if let Some(certificate) = member.certificates.described() {
-        let left_ms = certificate.until_ms - member.clock.now_ms();
+    if let Some(certificate) = joined.certificates.described() {
+        let left_ms = certificate.until_ms - joined.clock.now_ms();
         samples.add(&catalog::CERTIFICATE_DAYS_LEFT, &[], left_ms as f64 / 86_400_000.0);
     }
 }
 
-fn collect_storage(samples: &mut Samples, member: &Member) {
-    let environment = member.replicas.environment();
+fn collect_storage(samples: &mut Samples, joined: &JoinedNode) {
+    let environment = joined.replicas.environment();
     let engine = environment.engine.stats();
-    let log_bytes = member.replicas.statuses().log_bytes();
-    let disk_size = member.disk_size_bytes().unwrap_or(0);
+    let log_bytes = joined.replicas.statuses().log_bytes();
+    let disk_size = joined.disk_size_bytes().unwrap_or(0);
     for (metric, value) in [
         (&catalog::LOG_BYTES, log_bytes),
-        (&catalog::DISK_AVAILABLE_BYTES, member.space.available()),
+        (&catalog::DISK_AVAILABLE_BYTES, joined.space.available()),
         (&catalog::DISK_SIZE_BYTES, disk_size),
-        (&catalog::DISK_RESERVE_BYTES, member.space.reserve()),
+        (&catalog::DISK_RESERVE_BYTES, joined.space.reserve()),
         (&catalog::OPEN_SEGMENTS, engine.open_segments as u64),
     ] {
         samples.add(metric, &[], value as f64);
@@ -128,7 +128,7 @@ fn collect_load(samples: &mut Samples, broker: &Broker) {
     }
 }
 
-fn collect_clients(samples: &mut Samples, broker: &Broker, member: &Arc<Member>) {
+fn collect_clients(samples: &mut Samples, broker: &Broker, joined: &Arc<JoinedNode>) {
     for (metric, counter) in [
         (&catalog::PRODUCED_BYTES, &COUNTERS.produced_bytes),
         (&catalog::PRODUCED_BATCHES, &COUNTERS.produced_batches),
@@ -138,11 +138,11 @@ fn collect_clients(samples: &mut Samples, broker: &Broker, member: &Arc<Member>)
     ] {
         samples.add(metric, &[], counter.load(Relaxed));
     }
-    let counts = broker.coordinators.counts(member);
+    let counts = broker.coordinators.counts(joined);
     samples.add(&catalog::CONSUMER_GROUPS, &[], counts.groups as f64);
     samples.add(&catalog::CONSUMER_GROUP_MEMBERS, &[], counts.members as f64);
     // Only users with a quota have series: there may be thousands of others.
-    for (user, totals) in broker.usage.totals(&member.metadata.state()) {
+    for (user, totals) in broker.usage.totals(&joined.metadata.state()) {
         let user = &[user.as_str()];
         samples.add(&catalog::QUOTA_IN_BYTES, user, totals.in_bytes);
         samples.add(&catalog::QUOTA_OUT_BYTES, user, totals.out_bytes);

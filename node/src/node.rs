@@ -197,12 +197,12 @@ impl Node {
             environment(&config, &seams, &data_dir, &store, identity.cluster, engine.clone(), transport.clone());
         let environment = Environment { archives, ..environment };
         let metadata = MetadataReplica::open(&environment, &record).await?;
-        let member =
-            cluster.become_member(identity, environment, journal, transport, metadata, broker.connections.slots());
-        start_all(tasks, &cluster, &member, data_dir.pins());
-        broker.start(tasks, &member);
+        let joined =
+            cluster.become_joined(identity, environment, journal, transport, metadata, broker.connections.slots());
+        start_all(tasks, &cluster, &joined, data_dir.pins());
+        broker.start(tasks, &joined);
         tasks.spawn(http::watch_catch_up(broker.clone()));
-        service_manager::status(format_args!("node {} of cluster {}", member.identity.node, member.identity.cluster));
+        service_manager::status(format_args!("node {} of cluster {}", joined.identity.node, joined.identity.cluster));
         Ok(Self { broker, tasks: std::mem::take(tasks), web, stamps, engine, _data_dir: data_dir })
     }
 
@@ -214,8 +214,8 @@ impl Node {
 
     /// Waits until this node can no longer take part in the cluster. The caller should then stop it.
     pub async fn expelled(&self) -> Expulsion {
-        match self.broker.cluster.member() {
-            Some(member) => member.directory.expelled().await,
+        match self.broker.cluster.joined() {
+            Some(joined) => joined.directory.expelled().await,
             None => std::future::pending().await,
         }
     }
@@ -230,25 +230,25 @@ impl Node {
             web.begin_shutdown();
         }
         service_manager::stopping();
-        if let Some(member) = self.broker.cluster.member() {
+        if let Some(joined) = self.broker.cluster.joined() {
             // Clients are still served during the transfer, so that they discover the new leaders.
-            transfer_all_leadership(member).await;
-            audit::write_last_events(member, &self.broker.audit).await;
+            transfer_all_leadership(joined).await;
+            audit::write_last_events(joined, &self.broker.audit).await;
         }
         if let Some(WebGuard(web)) = &self.web {
             web.until_drained().await;
         }
         self.tasks.shutdown().await;
-        let Some(member) = self.broker.cluster.member().cloned() else { return };
+        let Some(joined) = self.broker.cluster.joined().cloned() else { return };
         self.broker.transactions.stop();
         self.broker.coordinators.stop();
-        let groups = member.replicas.all_running();
+        let groups = joined.replicas.all_running();
         futures::future::join_all(groups.iter().map(|group| group.raft().shutdown())).await;
-        member.metadata.raft().shutdown().await;
+        joined.metadata.raft().shutdown().await;
         let engine = self.engine;
         let stamps = self.stamps;
         let last = move || {
-            let ticked = member.replicas.tick_all(&member.metadata);
+            let ticked = joined.replicas.tick_all(&joined.metadata);
             journal::close(&engine, &stamps.store);
             if let Err(error) = stamps.advance() {
                 tracing::warn!(%error, "cannot advance the stamps of the data directory");

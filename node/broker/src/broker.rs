@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_node_cluster::{Cluster, Member, budget::Budget};
+use quorate_node_cluster::{Cluster, JoinedNode, budget::Budget};
 use tokio::{runtime::Handle, task::JoinSet};
 
 use crate::{
@@ -90,12 +90,12 @@ impl Broker {
     /// Starts the background tasks of this layer. Two write to the audit topic: one for the events of this node's
     /// clients, and one, on the metadata leader only, for metadata changes. Two see to it that no transaction hangs.
     /// One adjusts the admission of appends to the load.
-    pub fn start(&self, tasks: &mut JoinSet<()>, member: &Arc<Member>) {
-        tasks.spawn(control_load(member.clone(), self.load.clone(), self.usage.clone()));
-        tasks.spawn(audit::write_events(member.clone(), self.audit.clone()));
-        tasks.spawn(audit::write_metadata_changes(member.clone()));
-        self.archive.start(tasks, member);
-        tasks.spawn(self.transactions.clone().start_led_coordinators(member.clone()));
-        tasks.spawn(self.transactions.clone().resolve_old_transactions(member.clone()));
+    pub fn start(&self, tasks: &mut JoinSet<()>, joined: &Arc<JoinedNode>) {
+        tasks.spawn(control_load(joined.clone(), self.load.clone(), self.usage.clone()));
+        tasks.spawn(audit::write_events(joined.clone(), self.audit.clone()));
+        tasks.spawn(audit::write_metadata_changes(joined.clone()));
+        self.archive.start(tasks, joined);
+        tasks.spawn(self.transactions.clone().start_led_coordinators(joined.clone()));
+        tasks.spawn(self.transactions.clone().resolve_old_transactions(joined.clone()));
     }
 }

@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use quorate_metadata::Identity;
-use quorate_node_cluster::{Cluster, Member};
+use quorate_node_cluster::{Cluster, JoinedNode};
 
 /// The client at the other end of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,12 +45,12 @@ impl Caller {
     }
 
     /// Returns this node as a cluster member, once it can determine this client's permissions.
-    pub fn member<'a>(&self, cluster: &'a Cluster) -> Option<&'a Arc<Member>> {
-        let member = cluster.member()?;
+    pub fn joined<'a>(&self, cluster: &'a Cluster) -> Option<&'a Arc<JoinedNode>> {
+        let joined = cluster.joined()?;
         // Until this node is registered, its metadata may contain no nodes at all.
-        let is_registered = member.metadata.state().node(member.identity.node).is_some();
+        let is_registered = joined.metadata.state().node(joined.identity.node).is_some();
         // The owner of the data directory is an administrator, regardless of the users in the metadata.
-        let knows_client = member.knows_users() || self.who == Identity::Owner && !member.awaits_restore();
-        (is_registered && knows_client).then_some(member)
+        let knows_client = joined.knows_users() || self.who == Identity::Owner && !joined.awaits_restore();
+        (is_registered && knows_client).then_some(joined)
     }
 }

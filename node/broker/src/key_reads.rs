@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_cluster_config::PartitionId;
 use quorate_metadata::TopicAccess;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{ApiError, ErrorCode, KeyIndexInfo, KeyRequest, KeyResponse};
 use quorate_raft::{KeyQuery, KeyRecords, LookupError};
 use quorate_record::partition_of_key;
@@ -27,11 +27,11 @@ const TRANSACTION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Returns records of a key, including all that were acknowledged before the call.
 pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instant) -> Result<KeyResponse, ApiError> {
     let KeyRequest { partition: id, key, from, only_last, max_bytes, max_wait } = request;
-    let member = session.member()?;
+    let joined = session.joined()?;
     let scope = FetchScope::strict(session, max_bytes, max_wait)?.with_deadline(deadline);
     let bytes_max = scope.bytes_max();
     let until = scope.until();
-    let replica = find_led(member, id)?;
+    let replica = find_led(joined, id)?;
     let end = confirmed_end(&replica, id, deadline).await?;
     // A reader that waits for new records gets those that are held back in the same way.
     let needed_to = if max_wait.is_zero() { end } else { 0 };
@@ -39,9 +39,9 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
     let mut query = KeyQuery { key, from, only_last, needs_last_offset: true, needed_to, bytes_max };
     let mut known_last = None;
     loop {
-        let partitions = member.indexed_partitions(id);
+        let partitions = joined.indexed_partitions(id);
         let seen = replica.high_watermark();
-        check_partition(member, id, &query.key)?;
+        check_partition(joined, id, &query.key)?;
         let failed = |error| errors::of_lookup(id, &LookupError::Fetch(error));
         let timed_out = || too_slow(&replica, id, partitions, "the read of the key has timed out; try again");
         // An index that is being built, or a slow store, must not hold up the memory of other readers.
@@ -50,7 +50,7 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
                 Ok(indexed) => indexed.map_err(failed)?,
                 Err(_) => return Err(timed_out().await),
             }
-            reject_misplaced(member, id, partitions).await?;
+            reject_misplaced(joined, id, partitions).await?;
         }
         match timeout_at(deadline, replica.download_key(partitions, &query)).await {
             Ok(downloaded) => downloaded.map_err(failed)?,
@@ -74,7 +74,7 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
             if Instant::now() + 2 * TRANSACTION_POLL_INTERVAL < deadline {
                 drop((batches, reservation));
                 sleep(TRANSACTION_POLL_INTERVAL).await;
-                find_led(member, id)?;
+                find_led(joined, id)?;
                 continue;
             }
             let message = "an open transaction holds back acknowledged records of the key; try again, or see `quorate transaction list`";
@@ -93,7 +93,7 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
                 moved = timeout_at(until, replica.moved_from(seen, false)) => moved.is_ok(),
                 () = replica.deposed() => false,
             };
-            find_led(member, id)?;
+            find_led(joined, id)?;
             if has_records {
                 continue;
             }
@@ -116,8 +116,8 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
 }
 
 /// Rejects a read of a key in another partition. A topic without an index may have got more partitions.
-fn check_partition(member: &Member, id: PartitionId, key: &[u8]) -> Result<(), ApiError> {
-    let home = member.metadata.state().topic(id.topic).map(|topic| partition_of_key(key, topic.config.partitions));
+fn check_partition(joined: &JoinedNode, id: PartitionId, key: &[u8]) -> Result<(), ApiError> {
+    let home = joined.metadata.state().topic(id.topic).map(|topic| partition_of_key(key, topic.config.partitions));
     let Some(home) = home.filter(|home| *home != id.index) else { return Ok(()) };
     let message = format!("the key belongs to partition {home} now, not {}; start the read again", id.index);
     Err(ApiError::new(ErrorCode::InvalidRequest, message))
@@ -125,13 +125,13 @@ fn check_partition(member: &Member, id: PartitionId, key: &[u8]) -> Result<(), A
 
 /// Returns the state of the key index of a partition that this node leads.
 pub async fn index_info(session: &ClientSession, id: PartitionId, deadline: Instant) -> Result<KeyIndexInfo, ApiError> {
-    let member = session.member()?;
-    let replica = find_led(member, id)?;
-    let partitions = require_index(member, id).await?;
+    let joined = session.joined()?;
+    let replica = find_led(joined, id)?;
+    let partitions = require_index(joined, id).await?;
     let end_offset = confirmed_end(&replica, id, deadline).await?;
     let unreadable = |error| errors::of_lookup(id, &LookupError::Fetch(error));
     let status = replica.key_index_status(partitions).await.map_err(unreadable)?;
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let may_read =
         state.topic(id.topic).is_some_and(|topic| session.access.on_topic(&state, topic) >= TopicAccess::Read);
     let shown = |key: Bytes| key.slice(..if may_read { key.len().min(SHOWN_KEY_BYTES_MAX) } else { 0 });

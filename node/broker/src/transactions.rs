@@ -9,7 +9,7 @@ use quorate_cluster_config::{Name, PartitionId, PartitionIndex, TopicId, TopicNa
 use quorate_coordinator::{
     Arrival, KafkaRefusal, Operation, PendingCommit, PendingRefusal, Refusal, Reply, TransactionRefusal,
 };
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{
     ApiError, ErrorCode, ProducerEpoch, TransactionInfo, coordinator_of, transaction_coordinator_of,
 };
@@ -61,9 +61,9 @@ impl From<TransactionError> for ApiError {
 }
 
 /// Returns the transactions topic, and creates it if it does not exist.
-pub async fn topic(member: &Arc<Member>, deadline: Instant) -> Result<TopicId, ApiError> {
-    member.metadata.state().transactions().map_err(|not_yet| errors::below_level(&not_yet))?;
-    coordinators::topic_named(member, TopicName::transactions(), deadline).await
+pub async fn topic(joined: &Arc<JoinedNode>, deadline: Instant) -> Result<TopicId, ApiError> {
+    joined.metadata.state().transactions().map_err(|not_yet| errors::below_level(&not_yet))?;
+    coordinators::topic_named(joined, TopicName::transactions(), deadline).await
 }
 
 fn arrival(session: &ClientSession) -> Arrival {
@@ -77,7 +77,7 @@ async fn operate(
     deadline: Instant,
 ) -> Result<Reply, TransactionError> {
     let decided =
-        session.broker.transactions.operate(session.member()?, (id, operation), Some(arrival(session)), deadline);
+        session.broker.transactions.operate(session.joined()?, (id, operation), Some(arrival(session)), deadline);
     decided.await?.map_err(TransactionError::Refused)
 }
 
@@ -97,7 +97,7 @@ pub async fn init(
     is_ordered: bool,
     deadline: Instant,
 ) -> Result<ProducerEpoch, TransactionError> {
-    let most = session.member()?.config.limits.transaction_timeout;
+    let most = session.joined()?.config.limits.transaction_timeout;
     if !(Duration::from_millis(1)..=most).contains(&timeout) {
         return Err(TransactionError::Refused(TransactionRefusal::InvalidTimeout(format!(
             "the transaction timeout is {} ms, but must be between 1 and {} ms; change it, or raise limits.transaction_timeout",
@@ -146,14 +146,14 @@ pub async fn describe(
     id: &TransactionalId,
     deadline: Instant,
 ) -> Result<Option<TransactionInfo>, TransactionError> {
-    let member = session.member()?;
+    let joined = session.joined()?;
     let wanted = id.clone();
     let described = session
         .broker
         .transactions
-        .query(member, transaction_coordinator_of(id), deadline, move |state| state.describe(&wanted));
+        .query(joined, transaction_coordinator_of(id), deadline, move |state| state.describe(&wanted));
     let mut info = described.await?;
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     if let Some(info) = &mut info {
         info.participants.retain(|participant| {
             state.topic(participant.topic).is_some_and(|topic| session.access.sees(&state, topic))
@@ -170,10 +170,10 @@ pub async fn list(
     unfinished_only: bool,
     deadline: Instant,
 ) -> Result<(Vec<TransactionInfo>, Option<TransactionalId>), TransactionError> {
-    let member = session.member()?;
+    let joined = session.joined()?;
     let access = session.access.clone();
-    let metadata = member.metadata.state();
-    let listed = session.broker.transactions.query(member, coordinator, deadline, move |state| {
+    let metadata = joined.metadata.state();
+    let listed = session.broker.transactions.query(joined, coordinator, deadline, move |state| {
         let visible =
             state.list(after.as_ref(), unfinished_only).filter(|info| access.sees_transaction(&metadata, &info.id));
         visible.take(PAGE_LENGTH).collect::<Vec<_>>()
@@ -189,13 +189,13 @@ pub async fn pending_offsets(
     group: Name,
     deadline: Instant,
 ) -> Result<Vec<PartitionId>, ApiError> {
-    let member = session.member()?;
+    let joined = session.joined()?;
     let coordinator =
-        PartitionId { topic: coordinators::topic(member, deadline).await?, index: coordinator_of(&group) };
+        PartitionId { topic: coordinators::topic(joined, deadline).await?, index: coordinator_of(&group) };
     session
         .broker
         .coordinators
-        .call(member, coordinator, deadline, move |state, _, _| state.pending_partitions(&group))
+        .call(joined, coordinator, deadline, move |state, _, _| state.pending_partitions(&group))
         .await
 }
 
@@ -209,7 +209,7 @@ pub async fn commit_offsets(
     offsets: Vec<(PartitionId, KafkaOffset)>,
     deadline: Instant,
 ) -> Result<(), TransactionError> {
-    let member = session.member()?;
+    let joined = session.joined()?;
     let arrival = arrival(session);
     if offsets.len() > limits::OFFSETS_PER_TRANSACTION_MAX {
         let message = format!(
@@ -219,17 +219,17 @@ pub async fn commit_offsets(
         return Err(TransactionError::Refused(TransactionRefusal::LimitReached(message)));
     }
     let coordinator =
-        PartitionId { topic: coordinators::topic(member, deadline).await?, index: coordinator_of(&group) };
-    find_led(member, coordinator)?;
-    let enlisted = session.broker.transactions.enlist(member, &writer, producer, coordinator).await?;
+        PartitionId { topic: coordinators::topic(joined, deadline).await?, index: coordinator_of(&group) };
+    find_led(joined, coordinator)?;
+    let enlisted = session.broker.transactions.enlist(joined, &writer, producer, coordinator).await?;
     let enlistment = enlisted.map_err(TransactionError::Refused)?;
-    let by = session.access.as_member(&member.metadata.state(), &group);
+    let by = session.access.as_member(&joined.metadata.state(), &group);
     let commit =
         PendingCommit { group, by, member: offsets_of, producer_id: producer.id, enlistment, arrival, offsets };
     let committed = session
         .broker
         .coordinators
-        .call(member, coordinator, deadline, |state, now_ms, now| state.commit_in_transaction(commit, now_ms, now));
+        .call(joined, coordinator, deadline, |state, now_ms, now| state.commit_in_transaction(commit, now_ms, now));
     committed.await?.map_err(|refusal| match refusal {
         PendingRefusal::Transaction(refusal) => TransactionError::Refused(refusal),
         PendingRefusal::Group(refusal) => TransactionError::Group(refusal),

@@ -9,7 +9,7 @@ use quorate_raft::{WallClock, every};
 use tokio::time::Instant;
 
 use crate::{
-    Member,
+    JoinedNode,
     certificates::{
         Certificates,
         authority::{make_authority, sign},
@@ -51,19 +51,19 @@ const CLIENT_CA: WatchedFiles = WatchedFiles {
 };
 
 /// Creates the cluster's CA once all nodes support it. Acts only on the metadata leader.
-pub(crate) async fn keep_authority(member: Arc<Member>) {
+pub(crate) async fn keep_authority(joined: Arc<JoinedNode>) {
     // The first tick follows immediately, because the operator of a new cluster may be waiting for its CA.
-    until_allowed(&member).await;
+    until_allowed(&joined).await;
     let mut ticks = LeaderTicks::new(AUTHORITY_INTERVAL);
     loop {
-        ticks.tick(&member).await;
-        if member.metadata.state().authority().is_some() {
+        ticks.tick(&joined).await;
+        if joined.metadata.state().authority().is_some() {
             return;
         }
-        match make_authority(member.identity.cluster, 1, member.clock.now_ms()) {
+        match make_authority(joined.identity.cluster, 1, joined.clock.now_ms()) {
             Ok(authority) => {
                 let command = MetadataCommand::SetAuthority { revision: 0, authority: Some(authority) };
-                match member.execute(&command, Instant::now() + STORE_TIMEOUT).await {
+                match joined.execute(&command, Instant::now() + STORE_TIMEOUT).await {
                     Ok((MetadataReply::AuthoritySet, _)) => {
                         tracing::info!("created the cluster's certificate authority")
                     }
@@ -80,35 +80,35 @@ pub(crate) async fn keep_authority(member: Arc<Member>) {
 }
 
 /// Waits until the metadata level supports a CA.
-async fn until_allowed(member: &Member) {
-    let mut applied = member.metadata.applied_end();
+async fn until_allowed(joined: &JoinedNode) {
+    let mut applied = joined.metadata.applied_end();
     loop {
         applied.borrow_and_update();
-        if member.metadata.state().allows_authority().is_ok() || applied.changed().await.is_err() {
+        if joined.metadata.state().allows_authority().is_ok() || applied.changed().await.is_err() {
             return;
         }
     }
 }
 
 /// Keeps the certificate of this node up to date.
-pub(crate) async fn keep_certificate(member: Arc<Member>) {
-    if member.certificates.are_from_files() { follow(&member, FILES).await } else { keep_signed(&member).await }
+pub(crate) async fn keep_certificate(joined: Arc<JoinedNode>) {
+    if joined.certificates.are_from_files() { follow(&joined, FILES).await } else { keep_signed(&joined).await }
 }
 
 /// Reloads the CAs for client certificates, if any are configured.
-pub(crate) async fn keep_client_authorities(member: Arc<Member>) {
-    if member.config.tls.client_ca.is_some() {
-        follow(&member, CLIENT_CA).await;
+pub(crate) async fn keep_client_authorities(joined: Arc<JoinedNode>) {
+    if joined.config.tls.client_ca.is_some() {
+        follow(&joined, CLIENT_CA).await;
     }
 }
 
 /// Reloads changed files. If they are invalid, the previous contents stay in effect and the node reports a condition.
-async fn follow(member: &Arc<Member>, WatchedFiles { kind, meanwhile, read }: WatchedFiles) {
+async fn follow(joined: &Arc<JoinedNode>, WatchedFiles { kind, meanwhile, read }: WatchedFiles) {
     let mut ticks = every(INTERVAL);
     let mut last_error = None;
     loop {
         ticks.tick().await;
-        let certificates = member.certificates.clone();
+        let certificates = joined.certificates.clone();
         let Ok(outcome) = tokio::task::spawn_blocking(move || read(&certificates)).await else { return };
         let now = outcome.err().map(|error| error.to_string());
         if now != last_error {
@@ -116,34 +116,34 @@ async fn follow(member: &Arc<Member>, WatchedFiles { kind, meanwhile, read }: Wa
                 tracing::warn!(why, "{meanwhile}");
             }
             let condition = now.as_ref().map(|why| Condition {
-                node: member.identity.node,
+                node: joined.identity.node,
                 kind: kind.to_owned(),
                 unhealthy: false,
                 message: format!("{meanwhile}: {why}"),
             });
-            member.task_conditions.set(kind, condition);
+            joined.task_conditions.set(kind, condition);
             last_error = now;
         }
     }
 }
 
 /// Issues a certificate at startup, when the CA changes, and before the current certificate expires.
-async fn keep_signed(member: &Arc<Member>) {
-    let names = names(&member.config);
-    let mut applied = member.metadata.applied_end();
+async fn keep_signed(joined: &Arc<JoinedNode>) {
+    let names = names(&joined.config);
+    let mut applied = joined.metadata.applied_end();
     let mut signed = 0;
     loop {
         applied.borrow_and_update();
-        let row = member.metadata.state().authority().cloned();
-        let now_ms = member.clock.now_ms();
+        let row = joined.metadata.state().authority().cloned();
+        let now_ms = joined.clock.now_ms();
         if let Some(row) = &row
             && let Some(authority) = &row.authority
-            && (row.revision != signed || is_due(member.certificates.described().as_ref(), now_ms))
+            && (row.revision != signed || is_due(joined.certificates.described().as_ref(), now_ms))
         {
             match sign(authority, names.clone(), now_ms) {
                 Ok(certificate) => {
                     tracing::info!(fingerprint = %certificate.fingerprint(), "signed a certificate for clients");
-                    member.certificates.show(certificate);
+                    joined.certificates.show(certificate);
                     signed = row.revision;
                 }
                 Err(error) => {

@@ -2,33 +2,35 @@
 
 use std::{
     fmt::Arguments,
-    sync::{
-        Arc, OnceLock,
-        atomic::{AtomicBool, AtomicU64},
-    },
+    sync::{Arc, OnceLock, atomic::AtomicU64},
 };
 
 use quorate_cluster_config::{GroupKind, NodeConfig, ReplicaId, limits::BATCH_BYTES_MAX};
 use quorate_log_engine::JournalOptions;
 use quorate_metadata::Levels;
 use quorate_raft::{Environment, KvStore, MetadataReplica, RaftReplica};
-use tokio::{
-    sync::{Mutex, Notify, Semaphore},
-    time::Instant,
-};
+use tokio::sync::{Mutex, Notify, Semaphore};
 
 use crate::{
-    AnyReplica, Build, Healing, Member,
+    AnyReplica, Build, Healing, JoinedNode,
     budget::Budget,
     certificates::Certificates,
     health::{
-        clocks::SharedClock, conditions::TaskConditions, failure_detector::FailureDetector, liveness::Liveness,
-        partners::SharedGroups, peer_details::PeerDetails, peer_status::PeerStatusTable,
+        checked_keys::{IndexingFromArchive, KeyPlacements},
+        clocks::SharedClock,
+        conditions::TaskConditions,
+        failure_detector::FailureDetector,
+        liveness::Liveness,
+        partners::SharedGroups,
+        peer_details::PeerDetails,
+        peer_status::PeerStatusTable,
+        startup::Startup,
     },
     identity::Identity,
     peers::{
         Dialer, Directory, Greeting, Hello, Keyring, NodeTransport, PeerFailure, Purpose, keyring::KeyLookupLimiter,
     },
+    producer_ids::ProducerIds,
     registry::{Cleaner, Replicas},
     secrets::BootstrapSecrets,
 };
@@ -55,7 +57,7 @@ pub struct Cluster {
     /// Held while this node adopts an identity, so that it adopts only one.
     pub(crate) accepting: Mutex<()>,
     pub(crate) accepted: Notify,
-    member: OnceLock<Arc<Member>>,
+    joined: OnceLock<Arc<JoinedNode>>,
     /// Byte budgets for entries that are received but not yet on stable storage: one for new entries, and one for the
     /// old entries that lagging replicas catch up on. Those of the metadata have a third.
     replication_bytes: [Arc<Semaphore>; 3],
@@ -100,7 +102,7 @@ impl Cluster {
             identity: cell,
             accepting: Mutex::default(),
             accepted: Notify::new(),
-            member: OnceLock::new(),
+            joined: OnceLock::new(),
         })
     }
 
@@ -170,13 +172,13 @@ impl Cluster {
         self.identity.get()
     }
 
-    /// Returns the state of this node as a running part of its cluster, or `None` before `become_member`.
-    pub fn member(&self) -> Option<&Arc<Member>> {
-        self.member.get()
+    /// Returns the state of this node as a running part of its cluster, or `None` before `become_joined`.
+    pub fn joined(&self) -> Option<&Arc<JoinedNode>> {
+        self.joined.get()
     }
 
     /// Makes this node a running part of its cluster. Must be called only once.
-    pub fn become_member(
+    pub fn become_joined(
         &self,
         identity: Identity,
         mut environment: Environment,
@@ -184,7 +186,7 @@ impl Cluster {
         transport: Arc<NodeTransport>,
         metadata: MetadataReplica,
         client_slots: Arc<Budget>,
-    ) -> Arc<Member> {
+    ) -> Arc<JoinedNode> {
         let config = self.config().clone();
         let clock = Arc::new(SharedClock::new(environment.clock, &environment.store));
         environment.clock = clock.clone();
@@ -192,10 +194,10 @@ impl Cluster {
         let space = environment.space.clone();
         let replicas = Replicas::new(environment);
         let peer_statuses = PeerStatusTable::new(delays.clone(), replicas.partition_changes.clone());
-        let member = Arc::new(Member {
-            is_new: metadata.state().node(identity.node).is_none(),
-            indexing: parking_lot::Mutex::default(),
-            key_placements: parking_lot::Mutex::default(),
+        let joined = Arc::new(JoinedNode {
+            startup: Startup::new(metadata.state().node(identity.node).is_none()),
+            indexing: IndexingFromArchive::default(),
+            key_placements: KeyPlacements::default(),
             identity,
             space,
             config,
@@ -208,9 +210,7 @@ impl Cluster {
             delays: delays.clone(),
             transport,
             metadata: Arc::new(metadata),
-            is_current: AtomicBool::new(false),
             cleaner: Cleaner::default(),
-            has_caught_up: AtomicBool::new(false),
             peer_statuses,
             peer_details: PeerDetails::new(),
             clock,
@@ -222,21 +222,20 @@ impl Cluster {
             client_slots,
             certificates: self.certificates.clone(),
             elections: AtomicU64::new(0),
-            began: Instant::now(),
-            producer_ids: Mutex::new(0..0),
+            producer_ids: ProducerIds::default(),
             counts: parking_lot::Mutex::default(),
         });
-        assert!(self.member.set(member.clone()).is_ok(), "a node joins its cluster once");
-        member
+        assert!(self.joined.set(joined.clone()).is_ok(), "a node joins its cluster once");
+        joined
     }
 
     /// Returns a running replica on this node.
     pub(crate) fn replica(&self, replica: ReplicaId) -> Option<AnyReplica> {
-        let member = self.member()?;
-        if member.metadata.raft().id() == replica {
-            return Some(AnyReplica::Metadata(member.metadata.clone()));
+        let joined = self.joined()?;
+        if joined.metadata.raft().id() == replica {
+            return Some(AnyReplica::Metadata(joined.metadata.clone()));
         }
-        member.replicas.running(replica).map(AnyReplica::Partition)
+        joined.replicas.running(replica).map(AnyReplica::Partition)
     }
 
     pub(crate) fn with_replica<T>(&self, replica: ReplicaId, f: impl FnOnce(&RaftReplica) -> T) -> Option<T> {
@@ -252,8 +251,8 @@ impl Cluster {
     pub(crate) async fn hello(&self) -> Hello {
         let mut seeds = self.config.forming_seeds().to_vec();
         seeds.sort();
-        let initialized = match self.member() {
-            Some(member) => member.metadata.raft().is_initialized().await.unwrap_or(true),
+        let initialized = match self.joined() {
+            Some(joined) => joined.metadata.raft().is_initialized().await.unwrap_or(true),
             None => false,
         };
         Hello {

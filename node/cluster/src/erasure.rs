@@ -11,7 +11,7 @@ use quorate_log_engine::Vfs;
 use quorate_protocol::ReplicaRole;
 use tokio::{task::spawn_blocking, time::timeout};
 
-use crate::{Member, log_limit, peers::within};
+use crate::{JoinedNode, log_limit, peers::within};
 
 /// The first version of the peer protocol that has the request.
 const SINCE: u16 = 14;
@@ -33,7 +33,7 @@ pub struct Unerased {
     pub failure: Option<String>,
 }
 
-impl Member {
+impl JoinedNode {
     /// Returns all nodes as pending, without asking them. This is the state until the pass is complete.
     pub fn all_unerased(&self) -> Unerased {
         let pending: Vec<NodeId> = self.metadata.state().nodes().map(|row| row.id).collect();
@@ -77,13 +77,13 @@ impl Member {
 }
 
 /// Returns true if no file of this node has an entry of the partition before `index`. Fails if waiting is not enough.
-pub(crate) async fn here(member: &Arc<Member>, partition: PartitionId, index: u64) -> Result<bool, String> {
+pub(crate) async fn here(joined: &Arc<JoinedNode>, partition: PartitionId, index: u64) -> Result<bool, String> {
     let checked = async {
-        let member = member.clone();
-        let permit = member.erasure_checks.clone().acquire_owned().await.ok()?;
+        let joined = joined.clone();
+        let permit = joined.erasure_checks.clone().acquire_owned().await.ok()?;
         // In its own task, because rebuilding a checkpoint may take longer than any request.
         let task = tokio::spawn(async move {
-            let checked = check(member, partition, index).await;
+            let checked = check(joined, partition, index).await;
             drop(permit);
             checked.inspect_err(|error| log_limit::CANNOT_ERASE.count(format_args!("partition {partition}: {error}")))
         });
@@ -92,22 +92,22 @@ pub(crate) async fn here(member: &Arc<Member>, partition: PartitionId, index: u6
     timeout(CHECK_TIMEOUT, checked).await.ok().flatten().unwrap_or(Ok(false)).map_err(|error| error.to_string())
 }
 
-async fn check(member: Arc<Member>, partition: PartitionId, index: u64) -> io::Result<bool> {
-    let Some(logs) = member.replicas.logs_of(partition) else { return Ok(false) };
+async fn check(joined: Arc<JoinedNode>, partition: PartitionId, index: u64) -> io::Result<bool> {
+    let Some(logs) = joined.replicas.logs_of(partition) else { return Ok(false) };
     let mut directories = Vec::new();
     let mut unused = Vec::new();
     for (directory, replica) in logs {
-        match member.replicas.running(replica) {
+        match joined.replicas.running(replica) {
             Some(replica) if replica.erase_before(index).await? => {}
-            Some(_) => return wait_unless_failed(&member, Some(partition)),
-            None => unused.push((directory.clone(), member.replicas.slot(replica).is_none())),
+            Some(_) => return wait_unless_failed(&joined, Some(partition)),
+            None => unused.push((directory.clone(), joined.replicas.slot(replica).is_none())),
         }
         directories.push(directory);
     }
     // The journal comes last, so that it gets no more of these entries after it has been replaced.
     let rest = move || {
-        let environment = member.replicas.environment();
-        if crate::rejoin::set_aside::exist(&member) {
+        let environment = joined.replicas.environment();
+        if crate::rejoin::set_aside::exist(&joined) {
             return Err(io::Error::other(
                 "it has set aside the data of its previous ID; delete the files that `quorate cluster health` names",
             ));
@@ -120,20 +120,20 @@ async fn check(member: Arc<Member>, partition: PartitionId, index: u64) -> io::R
                         "a former replica has left files; if it was set aside, delete {directory}"
                     )));
                 }
-                true => return wait_unless_failed(&member, Some(partition)),
+                true => return wait_unless_failed(&joined, Some(partition)),
                 false => {}
             }
         }
         // The journal is kept while any segment that it covers cannot be synced.
-        Ok(environment.engine.erase_journal(&member.journal, &directories, index)?
-            || wait_unless_failed(&member, None)?)
+        Ok(environment.engine.erase_journal(&joined.journal, &directories, index)?
+            || wait_unless_failed(&joined, None)?)
     };
     spawn_blocking(rest).await?
 }
 
 /// Returns false, or an error if this node's replica of the partition, or of any partition, has failed.
-fn wait_unless_failed(member: &Member, partition: Option<PartitionId>) -> io::Result<bool> {
-    let replicas = member.replicas.statuses();
+fn wait_unless_failed(joined: &JoinedNode, partition: Option<PartitionId>) -> io::Result<bool> {
+    let replicas = joined.replicas.statuses();
     let mut failed = replicas.failed().filter(|replica| replica.role == ReplicaRole::Failed);
     match failed.any(|replica| partition.is_none_or(|id| id == replica.partition)) {
         true => Err(io::Error::other("a replica has failed, and must be repaired first; see `quorate cluster health`")),

@@ -1,12 +1,12 @@
 //! The cluster layer of a node: membership, peers, leadership and replicas. It does not depend on client sessions or
 //! protocols.
 //!
-//! [`Cluster`] is the state of a node from startup on. [`Member`] is added once the node has formed or joined a
+//! [`Cluster`] is the state of a node from startup on. [`JoinedNode`] is added once the node has formed or joined a
 //! cluster.
 //!
 //! Startup and membership:
 //!
-//! * `cluster.rs` and `member.rs`: the two types above.
+//! * `cluster.rs` and `joined_node.rs`: the two types above.
 //! * `data_dir.rs`, `identity.rs` and `node_key.rs`: the data directory, and the identity and key stored in it.
 //! * `build.rs`: the versions that this build supports.
 //! * `secrets/`: the secrets for entering a cluster that requires authentication.
@@ -29,6 +29,7 @@
 //!
 //! * `health/`: state only. The failure detector, peer statuses, the cluster time and conditions.
 //! * `monitor/`: the tasks that update `health/`, and the conditions and cluster views derived from it.
+//! * `producer_ids.rs`: state only. The producer IDs that this node may give out.
 //! * `registry/`: state only. The partition replicas on this node, with the operations to start, stop and delete one.
 //! * `replicas/`: the tasks that reconcile `registry/` with the metadata and maintain the replicas.
 //! * `leadership/`: elections and leadership transfers for partitions.
@@ -52,9 +53,9 @@ mod erasure;
 mod healing;
 mod health;
 pub mod identity;
+mod joined_node;
 mod leadership;
 pub mod log_limit;
-mod member;
 pub mod metadata;
 pub mod monitor;
 pub mod net;
@@ -66,6 +67,7 @@ pub mod peer_server;
 pub mod peers;
 mod planner;
 pub mod private_only;
+mod producer_ids;
 pub mod recovery;
 mod registration;
 mod registry;
@@ -82,9 +84,9 @@ pub use build::Build;
 pub use cluster::Cluster;
 pub use erasure::Unerased;
 pub use health::fitness::{Healing, HealingCounters};
-pub use health::{cluster_view::ClusterView, node_status::ReplicaStatuses};
+pub use health::{cluster_view::ClusterView, node_status::ReplicaStatuses, startup::Startup};
+pub use joined_node::JoinedNode;
 pub use leadership::{on_request::Election, transfer::transfer_all_leadership};
-pub use member::Member;
 pub use metadata::{execute::ExecuteError, leader_ticks::LeaderTicks};
 pub use monitor::view::descriptions::Descriptions;
 pub use peer_server::{ClientServices, PeerServer};

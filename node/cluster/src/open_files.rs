@@ -5,7 +5,7 @@ use quorate_log_engine::Shortage;
 use quorate_protocol::Condition;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::Member;
+use crate::JoinedNode;
 
 /// The files used by RocksDB, listeners, threads, and in-flight reads and syncs.
 const OTHER_FILES: u64 = 220;
@@ -65,15 +65,15 @@ fn shortage(limit: u64, needed: u64, replicas: u64, postponed: u64, waiting: u64
 }
 
 /// Returns the condition of a node that may run out of file descriptors, or already has.
-pub(crate) fn condition(member: &Member) -> Option<Condition> {
-    let postponed = member.space.postponed().values().filter(|shortage| **shortage == Shortage::Files).count() as u64;
-    let replicas = member.replicas.count() as u64;
-    let waiting = member.replicas.environment().engine.stats().writers.waiting_logs;
-    let peers = member.directory.nodes().len().saturating_sub(1) as u64;
-    let needed = needed(&member.config, peers, replicas);
+pub(crate) fn condition(joined: &JoinedNode) -> Option<Condition> {
+    let postponed = joined.space.postponed().values().filter(|shortage| **shortage == Shortage::Files).count() as u64;
+    let replicas = joined.replicas.count() as u64;
+    let waiting = joined.replicas.environment().engine.stats().writers.waiting_logs;
+    let peers = joined.directory.nodes().len().saturating_sub(1) as u64;
+    let needed = needed(&joined.config, peers, replicas);
     let message = shortage(limit(), needed, replicas, postponed, waiting)?;
     Some(Condition {
-        node: member.identity.node,
+        node: joined.identity.node,
         kind: "open_files".to_owned(),
         unhealthy: postponed + waiting > 0,
         message,

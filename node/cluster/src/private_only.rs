@@ -90,7 +90,7 @@ impl Guard {
         let cluster = &self.cluster;
         let config = self.cluster.config();
         let requires_authentication = match self.port {
-            Port::Clients => cluster.member().is_some_and(|member| !member.metadata.state().is_open()),
+            Port::Clients => cluster.joined().is_some_and(|joined| !joined.metadata.state().is_open()),
             Port::Peers => cluster.keyring().trusted().is_sealed(),
         };
         let identity = cluster.identity();
@@ -129,8 +129,8 @@ impl Listener for Guard {
 async fn node_addresses(cluster: &Cluster) -> Vec<IpAddr> {
     let config = cluster.config();
     let mut known: Vec<Address> = config.forming_seeds().iter().chain(&config.join).cloned().collect();
-    if let Some(member) = cluster.member() {
-        known.extend(member.directory.nodes().into_iter().filter_map(|node| member.directory.get(node)));
+    if let Some(joined) = cluster.joined() {
+        known.extend(joined.directory.nodes().into_iter().filter_map(|node| joined.directory.get(node)));
     }
     let lookups = known.iter().map(|address| resolve(address, LOOKUP_TIMEOUT));
     join_all(lookups).await.into_iter().flatten().flatten().map(|found| found.ip().to_canonical()).collect()

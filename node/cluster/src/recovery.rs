@@ -14,7 +14,7 @@ use quorate_metadata::{Assignment, MetadataCommand, RecoverPartition};
 use quorate_protocol::{ApiError, ErrorCode};
 
 use crate::{
-    Member,
+    JoinedNode,
     peers::{Findings, Survey},
 };
 
@@ -69,7 +69,7 @@ impl Outlook {
     }
 }
 
-impl Member {
+impl JoinedNode {
     /// Returns those of these replicas that lack retained records, and logs the offsets. A replica of a compacted
     /// partition does so from the installation of a snapshot until it has caught up.
     pub(crate) fn incomplete_replicas(&self, mut replicas: Vec<ReplicaId>) -> Vec<ReplicaId> {
@@ -130,16 +130,16 @@ impl Member {
 ///
 /// # Errors
 /// Returns a message if a node's response is incomplete, or if a node that does not respond may still be up.
-pub async fn outlook(member: &Arc<Member>, topic: TopicId) -> Result<Vec<Outlook>, String> {
-    outlook_of(member, topic, None).await
+pub async fn outlook(joined: &Arc<JoinedNode>, topic: TopicId) -> Result<Vec<Outlook>, String> {
+    outlook_of(joined, topic, None).await
 }
 
 async fn outlook_of(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     topic: TopicId,
     only: Option<PartitionIndex>,
 ) -> Result<Vec<Outlook>, String> {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let Some(row) = state.topic(topic) else { return Ok(Vec::new()) };
     let known = |(index, placed): (u32, &Vec<Assignment>)| {
         let partition = PartitionId { topic, index };
@@ -150,18 +150,18 @@ async fn outlook_of(
         (0..).zip(&row.partitions).filter(|(index, _)| only.is_none_or(|only| only == *index)).map(known).collect();
     let partitions: Vec<PartitionId> = known.keys().copied().collect();
     let holders: BTreeSet<NodeId> = known.values().flatten().map(|placed| placed.node).collect();
-    let others = holders.into_iter().filter(|node| *node != member.identity.node && member.peer_statuses.is_up(*node));
+    let others = holders.into_iter().filter(|node| *node != joined.identity.node && joined.peer_statuses.is_up(*node));
     let asked = others.map(|node| {
         let partitions = partitions.clone();
         async move {
-            let client = member.rpc.get(node).await.map_err(|error| survey_error(node, &error))?;
+            let client = joined.rpc.get(node).await.map_err(|error| survey_error(node, &error))?;
             let response =
-                client.survey(crate::peers::within(member.delays.extended(SURVEY_TIMEOUT)), partitions).await;
+                client.survey(crate::peers::within(joined.delays.extended(SURVEY_TIMEOUT)), partitions).await;
             let response = response.map_err(|error| survey_error(node, &error))?;
             response.map_err(|error| survey_error(node, &error))
         }
     });
-    let mut responses = vec![member.survey(&partitions)];
+    let mut responses = vec![joined.survey(&partitions)];
     for response in join_all(asked).await {
         responses.push(response?);
     }
@@ -173,22 +173,22 @@ async fn outlook_of(
     for survey in outlooks.iter().filter(|outlook| !outlook.has_majority).flat_map(|outlook| &outlook.survivors) {
         candidates.entry(survey.node).or_default().push(survey.replica);
     }
-    let asked = candidates.into_iter().map(|(node, replicas)| incomplete_on(member, node, replicas));
+    let asked = candidates.into_iter().map(|(node, replicas)| incomplete_on(joined, node, replicas));
     let incomplete = try_join_all(asked).await?.into_iter().flatten().collect();
     outlooks.iter_mut().for_each(|outlook| outlook.demote(&incomplete));
     Ok(outlooks)
 }
 
-async fn incomplete_on(member: &Member, node: NodeId, replicas: Vec<ReplicaId>) -> Result<Vec<ReplicaId>, String> {
-    if node == member.identity.node {
-        return Ok(member.incomplete_replicas(replicas));
+async fn incomplete_on(joined: &JoinedNode, node: NodeId, replicas: Vec<ReplicaId>) -> Result<Vec<ReplicaId>, String> {
+    if node == joined.identity.node {
+        return Ok(joined.incomplete_replicas(replicas));
     }
-    let client = member.rpc.get(node).await.map_err(|error| survey_error(node, &error))?;
+    let client = joined.rpc.get(node).await.map_err(|error| survey_error(node, &error))?;
     if client.version < INCOMPLETE_SINCE {
         return Ok(Vec::new());
     }
     let response =
-        client.incomplete_replicas(crate::peers::within(member.delays.extended(SURVEY_TIMEOUT)), replicas).await;
+        client.incomplete_replicas(crate::peers::within(joined.delays.extended(SURVEY_TIMEOUT)), replicas).await;
     response.map_err(|error| survey_error(node, &error))?.map_err(|error| survey_error(node, &error))
 }
 
@@ -224,14 +224,14 @@ fn survey_error(node: NodeId, error: &dyn std::fmt::Display) -> String {
 /// Fails if the partition needs no recovery, or the replica is not as described. The error is retriable if the set of
 /// surviving replicas is not known yet.
 pub async fn recover(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     partition: PartitionId,
     survivor: ReplicaId,
     log_end_offset: u64,
 ) -> Result<MetadataCommand, ApiError> {
     let index = partition.index;
     let invalid = |reason: String| Err(ApiError::new(ErrorCode::InvalidRequest, reason));
-    let outlooks = outlook_of(member, partition.topic, Some(index)).await;
+    let outlooks = outlook_of(joined, partition.topic, Some(index)).await;
     #[cfg(feature = "planted-bugs")]
     if let Err(reason) = &outlooks
         && quorate_planted_bugs::PlantedBug::RecoveryRejectedEarly.is_planted()
@@ -249,7 +249,7 @@ pub async fn recover(
     match named.filter(|named| named.log_end_offset == log_end_offset) {
         Some(named) => {
             let high_watermark = named.high_watermark;
-            let decided_at_ms = member.replicas.environment().clock.now_ms();
+            let decided_at_ms = joined.replicas.environment().clock.now_ms();
             let decided = RecoverPartition { partition, survivor, log_end_offset, high_watermark, decided_at_ms };
             Ok(MetadataCommand::RecoverPartition(decided))
         }

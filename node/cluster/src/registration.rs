@@ -6,7 +6,7 @@ use quorate_cluster_config::{NodeConfig, limits::METADATA_WAIT_MAX};
 use quorate_metadata::{MetadataCommand, MetadataReply, NodePlace};
 use tokio::time::Instant;
 
-use crate::{Member, metadata::execute, monitor::exposure, peer_keys::discovery::adopt};
+use crate::{JoinedNode, metadata::execute, monitor::exposure, peer_keys::discovery::adopt};
 
 const REGISTER_PAUSE: Duration = Duration::from_millis(200);
 /// The delay after a rejected registration. Only an operator or a different build can change that outcome.
@@ -14,13 +14,13 @@ const REJECTED_PAUSE: Duration = Duration::from_secs(10);
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Registers this node's addresses, and does so again if another process has replaced them and is gone.
-pub(crate) async fn keep_registered(member: Arc<Member>) {
-    let place = own_place(&member.config);
-    let mut applied = member.metadata.applied_end();
+pub(crate) async fn keep_registered(joined: Arc<JoinedNode>) {
+    let place = own_place(&joined.config);
+    let mut applied = joined.metadata.applied_end();
     loop {
-        register(member.clone()).await;
+        register(joined.clone()).await;
         tokio::time::sleep(REGISTER_TIMEOUT).await;
-        while member.metadata.state().node(member.identity.node).is_none_or(|row| row.place == place) {
+        while joined.metadata.state().node(joined.identity.node).is_none_or(|row| row.place == place) {
             if applied.changed().await.is_err() {
                 return;
             }
@@ -38,19 +38,19 @@ pub(crate) fn own_place(config: &NodeConfig) -> NodePlace {
 }
 
 /// Registers this node's addresses in the metadata, and retries until that succeeds.
-async fn register(member: Arc<Member>) {
+async fn register(joined: Arc<JoinedNode>) {
     let command = MetadataCommand::RegisterNode {
-        node: member.identity.node,
-        metadata_replica: member.identity.metadata_replica,
-        place: own_place(&member.config),
-        levels: member.replicas.environment().levels,
+        node: joined.identity.node,
+        metadata_replica: joined.identity.metadata_replica,
+        place: own_place(&joined.config),
+        levels: joined.replicas.environment().levels,
     };
     loop {
-        match execute::anywhere(&member, &command, Instant::now() + member.delays.extended(REGISTER_TIMEOUT)).await {
+        match execute::anywhere(&joined, &command, Instant::now() + joined.delays.extended(REGISTER_TIMEOUT)).await {
             Ok((MetadataReply::NodeRegistered, index)) => {
                 // Until the entry is applied, this node may not know that the cluster requires authentication.
-                member.metadata.wait_applied(index, METADATA_WAIT_MAX).await;
-                if let Some(open) = exposure::condition(&member) {
+                joined.metadata.wait_applied(index, METADATA_WAIT_MAX).await;
+                if let Some(open) = exposure::condition(&joined) {
                     tracing::warn!("{}", open.message);
                 }
                 return;
@@ -67,13 +67,13 @@ async fn register(member: Arc<Member>) {
 }
 
 /// Registers the key of this node as soon as all nodes support node keys.
-pub(crate) async fn register_key(member: Arc<Member>) {
-    let node = member.identity.node;
-    let key = member.keyring().own();
-    let mut applied = member.metadata.applied_end();
+pub(crate) async fn register_key(joined: Arc<JoinedNode>) {
+    let node = joined.identity.node;
+    let key = joined.keyring().own();
+    let mut applied = joined.metadata.applied_end();
     loop {
         applied.borrow_and_update();
-        let state = member.metadata.state();
+        let state = joined.metadata.state();
         if state.peers().keys.get(&node) == Some(&key) {
             return;
         }
@@ -84,7 +84,7 @@ pub(crate) async fn register_key(member: Arc<Member>) {
             continue;
         }
         let command = MetadataCommand::SetNodeKey { node, key };
-        match execute::anywhere(&member, &command, Instant::now() + member.delays.extended(REGISTER_TIMEOUT)).await {
+        match execute::anywhere(&joined, &command, Instant::now() + joined.delays.extended(REGISTER_TIMEOUT)).await {
             Ok((MetadataReply::NodeKeySet, _)) => return,
             Ok((reply, _)) => {
                 tracing::error!(?reply, "cannot register the key of this node");
@@ -99,16 +99,16 @@ pub(crate) async fn register_key(member: Arc<Member>) {
 }
 
 /// Keeps the peer addresses and the keys of the nodes in sync with the metadata.
-pub(crate) async fn keep_directory(member: Arc<Member>) {
-    let mut applied = member.metadata.applied_end();
+pub(crate) async fn keep_directory(joined: Arc<JoinedNode>) {
+    let mut applied = joined.metadata.applied_end();
     loop {
         applied.borrow_and_update();
-        let state = member.metadata.state();
-        if state.peers().revision > member.keyring().trusted().revision {
-            adopt(member.keyring().clone(), state.peers().as_ref().clone()).await;
+        let state = joined.metadata.state();
+        if state.peers().revision > joined.keyring().trusted().revision {
+            adopt(joined.keyring().clone(), state.peers().as_ref().clone()).await;
         }
-        member.directory.update(state.nodes().map(|node| (node.id, node.place.peer_address.clone())));
-        member.directory.retain(|node| !state.is_shunned(node));
+        joined.directory.update(state.nodes().map(|node| (node.id, node.place.peer_address.clone())));
+        joined.directory.retain(|node| !state.is_shunned(node));
         if applied.changed().await.is_err() {
             return;
         }

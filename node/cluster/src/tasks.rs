@@ -37,7 +37,7 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 use crate::{
-    Cluster, Member,
+    Cluster, JoinedNode,
     bootstrap::{forming, initial_auth},
     certificate_renewal,
     data_dir::Pins,
@@ -54,44 +54,44 @@ use crate::{
 };
 
 /// Starts all background tasks of the cluster layer. They stop when `tasks` is shut down.
-pub fn start_all(tasks: &mut JoinSet<()>, cluster: &Arc<Cluster>, member: &Arc<Member>, pins: &Arc<Pins>) {
-    tasks.spawn(watch_data_dir(member.clone(), pins.clone()));
-    tasks.spawn(forming::begin_metadata_group(cluster.clone(), member.rpc.clone()));
-    tasks.spawn(initial_auth::require_authentication(member.clone()));
-    tasks.spawn(registration::keep_registered(member.clone()));
-    tasks.spawn(registration::register_key(member.clone()));
-    tasks.spawn(tls_migration::migrate_connections(member.clone()));
-    tasks.spawn(registration::keep_directory(member.clone()));
-    tasks.spawn(peer_search::search_peers(member.clone()));
-    tasks.spawn(pings::watch_liveness(member.clone()));
-    tasks.spawn(polling::poll_peers(member.clone()));
-    tasks.spawn(clock_check::compare_clocks(member.clone()));
-    tasks.spawn(assess_fitness(cluster.clone(), member.clone()));
-    tasks.spawn(membership::keep_membership(member.clone(), pins.root().clone()));
-    tasks.spawn(set_aside::report_set_aside(member.clone()));
-    tasks.spawn(reconciler::reconcile(member.clone()));
-    tasks.spawn(maintenance::delete_old_records(member.clone()));
-    tasks.spawn(compaction::compact_partitions(member.clone()));
-    tasks.spawn(key_indexes::keep_key_indexes(member.clone()));
-    tasks.spawn(maintenance::watch_space(member.clone()));
-    tasks.spawn(restarts::restart_replicas(cluster.clone(), member.clone()));
-    tasks.spawn(maintenance::repair_damage(member.clone()));
-    tasks.spawn(tombstones::forget_tombstones(member.clone()));
-    tasks.spawn(orphan_learners::remove_orphan_learners(member.clone()));
-    tasks.spawn(maintenance::write_committed_marks(member.clone()));
-    tasks.spawn(elections::elect_leaders(member.clone()));
-    tasks.spawn(balance::balance_leadership(member.clone()));
-    tasks.spawn(plan::plan_moves(cluster.clone(), member.clone()));
-    tasks.spawn(layout::report_layout(member.clone()));
-    tasks.spawn(mover::drive_moves(member.clone()));
-    tasks.spawn(voters::keep_metadata_voters(member.clone()));
-    tasks.spawn(mutual_tls::require_mutual_tls(member.clone()));
-    tasks.spawn(certificate_renewal::keep_certificate(member.clone()));
-    tasks.spawn(certificate_renewal::keep_client_authorities(member.clone()));
-    tasks.spawn(certificate_renewal::keep_authority(member.clone()));
+pub fn start_all(tasks: &mut JoinSet<()>, cluster: &Arc<Cluster>, joined: &Arc<JoinedNode>, pins: &Arc<Pins>) {
+    tasks.spawn(watch_data_dir(joined.clone(), pins.clone()));
+    tasks.spawn(forming::begin_metadata_group(cluster.clone(), joined.rpc.clone()));
+    tasks.spawn(initial_auth::require_authentication(joined.clone()));
+    tasks.spawn(registration::keep_registered(joined.clone()));
+    tasks.spawn(registration::register_key(joined.clone()));
+    tasks.spawn(tls_migration::migrate_connections(joined.clone()));
+    tasks.spawn(registration::keep_directory(joined.clone()));
+    tasks.spawn(peer_search::search_peers(joined.clone()));
+    tasks.spawn(pings::watch_liveness(joined.clone()));
+    tasks.spawn(polling::poll_peers(joined.clone()));
+    tasks.spawn(clock_check::compare_clocks(joined.clone()));
+    tasks.spawn(assess_fitness(cluster.clone(), joined.clone()));
+    tasks.spawn(membership::keep_membership(joined.clone(), pins.root().clone()));
+    tasks.spawn(set_aside::report_set_aside(joined.clone()));
+    tasks.spawn(reconciler::reconcile(joined.clone()));
+    tasks.spawn(maintenance::delete_old_records(joined.clone()));
+    tasks.spawn(compaction::compact_partitions(joined.clone()));
+    tasks.spawn(key_indexes::keep_key_indexes(joined.clone()));
+    tasks.spawn(maintenance::watch_space(joined.clone()));
+    tasks.spawn(restarts::restart_replicas(cluster.clone(), joined.clone()));
+    tasks.spawn(maintenance::repair_damage(joined.clone()));
+    tasks.spawn(tombstones::forget_tombstones(joined.clone()));
+    tasks.spawn(orphan_learners::remove_orphan_learners(joined.clone()));
+    tasks.spawn(maintenance::write_committed_marks(joined.clone()));
+    tasks.spawn(elections::elect_leaders(joined.clone()));
+    tasks.spawn(balance::balance_leadership(joined.clone()));
+    tasks.spawn(plan::plan_moves(cluster.clone(), joined.clone()));
+    tasks.spawn(layout::report_layout(joined.clone()));
+    tasks.spawn(mover::drive_moves(joined.clone()));
+    tasks.spawn(voters::keep_metadata_voters(joined.clone()));
+    tasks.spawn(mutual_tls::require_mutual_tls(joined.clone()));
+    tasks.spawn(certificate_renewal::keep_certificate(joined.clone()));
+    tasks.spawn(certificate_renewal::keep_client_authorities(joined.clone()));
+    tasks.spawn(certificate_renewal::keep_authority(joined.clone()));
 }
 
-async fn watch_data_dir(member: Arc<Member>, pins: Arc<Pins>) {
+async fn watch_data_dir(joined: Arc<JoinedNode>, pins: Arc<Pins>) {
     let error = pins.until_replaced().await;
-    member.directory.expel(Expulsion::NotUnderstood(error.to_string()));
+    joined.directory.expel(Expulsion::NotUnderstood(error.to_string()));
 }

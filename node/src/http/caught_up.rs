@@ -12,14 +12,11 @@
 //! automatically. A new node may also replace one at another address, so it waits for each node that is down and has
 //! replicas. Neither the removal nor the rebuild depends on readiness.
 
-use std::{
-    sync::atomic::Ordering::{Acquire, Release},
-    time::Duration,
-};
+use std::time::Duration;
 
 use quorate_cluster_config::NodeId;
 use quorate_metadata::{Leaving, MetadataState};
-use quorate_node_cluster::{Member, peers::ReplicaStatus};
+use quorate_node_cluster::{JoinedNode, peers::ReplicaStatus};
 use quorate_protocol::ReplicaRole;
 use quorate_raft::GroupMembers;
 
@@ -30,44 +27,44 @@ const LEADERS_WAIT: Duration = Duration::from_secs(120);
 const SETTLING_TIME: Duration = Duration::from_secs(5);
 
 /// Returns the reason that a rolling restart must still wait for this node, if any.
-pub(super) async fn missing(member: &Member) -> Option<String> {
-    if member.has_caught_up.load(Acquire) {
+pub(super) async fn missing(joined: &JoinedNode) -> Option<String> {
+    if joined.startup.has_caught_up() {
         return None;
     }
-    if !member.replicas.all_started() || !member.is_current.load(Acquire) {
-        return unreached(member)
+    if !joined.replicas.all_started() || !joined.startup.has_current_metadata() {
+        return unreached(joined)
             .or_else(|| Some("the node has not synchronized with its cluster since it started".to_owned()));
     }
     if let Some(why) =
-        predecessor_remains(&member.metadata.state(), member.identity.node).or_else(|| replaced_remains(member))
+        predecessor_remains(&joined.metadata.state(), joined.identity.node).or_else(|| replaced_remains(joined))
     {
         return Some(why);
     }
     // Nothing lags in a quiet cluster, even if no leader can send entries to this node.
-    if let Some(why) = unreached(member) {
+    if let Some(why) = unreached(joined) {
         return Some(why);
     }
-    let stays = member.metadata.state().node(member.identity.node).is_some_and(|row| row.leaving.is_none());
+    let stays = joined.metadata.state().node(joined.identity.node).is_some_and(|row| row.leaving.is_none());
     if stays
-        && lacks_a_vote(&member.metadata.raft().members(), member.identity.node, |node| {
-            member.peer_statuses.is_up(node)
+        && lacks_a_vote(&joined.metadata.raft().members(), joined.identity.node, |node| {
+            joined.peer_statuses.is_up(node)
         })
     {
         return Some("a change of the metadata voters is still in progress".to_owned());
     }
     // After a power failure that a node has not survived, some node must still become ready for clients.
-    if let Some(why) = majority_at_risk(member)
-        && member.has_peer_that_caught_up().await
+    if let Some(why) = majority_at_risk(joined)
+        && joined.has_peer_that_caught_up().await
     {
         return Some(why);
     }
-    let own = member.replicas.statuses();
-    let view = member.view();
-    let uptime = member.began.elapsed();
+    let own = joined.replicas.statuses();
+    let view = joined.view();
+    let uptime = joined.startup.began().elapsed();
     let lags = |own: &&ReplicaStatus| lags(own, view.replicas(own.partition).map(|(_, other)| other), uptime);
     match own.iter().filter(lags).count() {
         0 => {
-            member.has_caught_up.store(true, Release);
+            joined.startup.note_caught_up();
             None
         }
         count => Some(format!("{count} of {} replicas have not caught up with a leader yet", own.count())),
@@ -75,13 +72,13 @@ pub(super) async fn missing(member: &Member) -> Option<String> {
 }
 
 /// Describes a node without which the next restart would cost the metadata or a partition its majority, if there is any.
-fn majority_at_risk(member: &Member) -> Option<String> {
-    let state = member.metadata.state();
-    let missing = Vec::from_iter(state.nodes().map(|row| row.id).filter(|node| !member.stores_records(*node)));
+fn majority_at_risk(joined: &JoinedNode) -> Option<String> {
+    let state = joined.metadata.state();
+    let missing = Vec::from_iter(state.nodes().map(|row| row.id).filter(|node| !joined.stores_records(*node)));
     if missing.is_empty() {
         return None;
     }
-    let voters = Vec::from_iter(member.metadata.raft().members().voters.into_values());
+    let voters = Vec::from_iter(joined.metadata.raft().members().voters.into_values());
     let partitions = state.topics().flat_map(|topic| &topic.partitions);
     let groups = partitions.map(|replicas| replicas.iter().map(|replica| replica.node));
     let at_risk = groups.filter(|group| has_bare_majority(group.clone(), &missing)).flatten();
@@ -99,8 +96,8 @@ fn has_bare_majority(group: impl ExactSizeIterator<Item = NodeId>, missing: &[No
 }
 
 /// Describes a working node that cannot send entries to this one, if there is any.
-fn unreached(member: &Member) -> Option<String> {
-    let other = member.unreached_by()?;
+fn unreached(joined: &JoinedNode) -> Option<String> {
+    let other = joined.unreached_by()?;
     Some(format!(
         "node {other} has not connected to this node yet; if this lasts, check that it can resolve and reach the advertised peer address"
     ))
@@ -123,10 +120,11 @@ fn predecessor_remains(state: &MetadataState, node: NodeId) -> Option<String> {
 }
 
 /// Returns the same for a node at another address that this node may replace.
-fn replaced_remains(member: &Member) -> Option<String> {
-    let state = member.metadata.state();
-    let mut older = state.nodes().map(|row| row.id).filter(|node| member.is_new && *node < member.identity.node);
-    let old = older.find(|node| !member.peer_statuses.is_up(*node) && state.carries(*node))?;
+fn replaced_remains(joined: &JoinedNode) -> Option<String> {
+    let state = joined.metadata.state();
+    let mut older =
+        state.nodes().map(|row| row.id).filter(|node| joined.startup.is_new() && *node < joined.identity.node);
+    let old = older.find(|node| !joined.peer_statuses.is_up(*node) && state.carries(*node))?;
     Some(format!(
         "this node is new, and node {old} is down with replicas that are not rebuilt yet: start it; if its data is permanently lost, run `quorate node remove {old} --dead`, after which that data cannot be used"
     ))

@@ -7,7 +7,7 @@ use quorate::{Address, ByteStream};
 use quorate_cluster_config::NodeId;
 use quorate_node_broker::Broker;
 use quorate_node_cluster::{
-    Member,
+    JoinedNode,
     net::Stream,
     peers::{HandshakeError, Purpose, connect},
 };
@@ -31,12 +31,12 @@ pub(super) struct Dialer {
 impl quorate::Dialer for Dialer {
     fn dial<'a>(&'a self, address: &'a Address) -> BoxFuture<'a, Result<Box<dyn ByteStream>, String>> {
         Box::pin(async move {
-            let member = self.broker.cluster.member().ok_or("the node is not part of a cluster yet")?;
-            let metadata_index = member.metadata.applied_end().borrow().saturating_sub(1);
+            let joined = self.broker.cluster.joined().ok_or("the node is not part of a cluster yet")?;
+            let metadata_index = joined.metadata.applied_end().borrow().saturating_sub(1);
             let client = ForwardedClient { metadata_index, ..self.client.clone() };
-            match other_node(member, address)? {
+            match other_node(joined, address)? {
                 None => Ok(Box::new(self.connect_local(client)) as Box<dyn ByteStream>),
-                Some(node) => Ok(Box::new(connect_remote(member, node, &client).await?) as Box<dyn ByteStream>),
+                Some(node) => Ok(Box::new(connect_remote(joined, node, &client).await?) as Box<dyn ByteStream>),
             }
         })
     }
@@ -51,21 +51,21 @@ impl Dialer {
 }
 
 /// Returns the node with this client address, or `None` if it is this node.
-fn other_node(member: &Member, address: &Address) -> Result<Option<NodeId>, String> {
-    if address == member.config.advertised() {
+fn other_node(joined: &JoinedNode, address: &Address) -> Result<Option<NodeId>, String> {
+    if address == joined.config.advertised() {
         return Ok(None);
     }
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     // A node that has lost its disk stays registered beside its successor for a while.
     let at_address = state.nodes().filter(|node| node.place.client_address == *address).map(|node| node.id);
-    let node = at_address.max_by_key(|node| (member.peer_statuses.is_up(*node), *node));
+    let node = at_address.max_by_key(|node| (joined.peer_statuses.is_up(*node), *node));
     let node = node.ok_or("this address no longer belongs to a node of the cluster")?;
-    Ok(Some(node).filter(|node| *node != member.identity.node))
+    Ok(Some(node).filter(|node| *node != joined.identity.node))
 }
 
-async fn connect_remote(member: &Member, node: NodeId, client: &ForwardedClient) -> Result<Stream, String> {
-    let address = member.directory.get(node).ok_or_else(|| format!("the address of node {node} is not known"))?;
-    let connected = connect(&member.net, &address, member.rpc.us(), Some(node), Purpose::Client).await;
+async fn connect_remote(joined: &JoinedNode, node: NodeId, client: &ForwardedClient) -> Result<Stream, String> {
+    let address = joined.directory.get(node).ok_or_else(|| format!("the address of node {node} is not known"))?;
+    let connected = connect(&joined.net, &address, joined.rpc.us(), Some(node), Purpose::Client).await;
     let (mut link, _) = connected.map_err(|error| match error.source {
         HandshakeError::Version { .. } => {
             format!("node {node} runs an older build that does not accept forwarded clients: upgrade all nodes first")

@@ -11,7 +11,7 @@ use quorate_node_broker::{
     Broker,
     auth::{login_mark, session_key},
 };
-use quorate_node_cluster::{Descriptions, Member};
+use quorate_node_cluster::{Descriptions, JoinedNode};
 use quorate_protocol::TopicInfo;
 use quorate_protocol::scram::ScramError;
 use tokio::{runtime::Handle, sync::watch};
@@ -29,16 +29,16 @@ pub(super) struct NodeHost {
 }
 
 impl NodeHost {
-    async fn sight(&self, topics: impl FnOnce(&Member) -> Arc<Vec<TopicInfo>>) -> Result<Sight, String> {
-        let member = self.broker.cluster.member().ok_or("the node is not part of a cluster yet")?;
-        let tasks = member.tasks(0, |_, _| true).await.map_err(|error| error.message)?;
-        let machines = self.broker.cluster.machines(member).into_iter().map(|(node, machine)| {
+    async fn sight(&self, topics: impl FnOnce(&JoinedNode) -> Arc<Vec<TopicInfo>>) -> Result<Sight, String> {
+        let joined = self.broker.cluster.joined().ok_or("the node is not part of a cluster yet")?;
+        let tasks = joined.tasks(0, |_, _| true).await.map_err(|error| error.message)?;
+        let machines = self.broker.cluster.machines(joined).into_iter().map(|(node, machine)| {
             (node, Machine { version: machine.version, disk_available_bytes: machine.disk_available_bytes })
         });
         Ok(Sight {
-            info: member.cluster_info(|_, _| true),
-            topics: topics(member),
-            conditions: member.conditions(),
+            info: joined.cluster_info(|_, _| true),
+            topics: topics(joined),
+            conditions: joined.conditions(),
             moves: tasks.moves,
             machines: machines.collect(),
         })
@@ -47,7 +47,7 @@ impl NodeHost {
 
 impl Host for NodeHost {
     fn extended(&self, timeout: Duration) -> Duration {
-        self.broker.cluster.member().map_or(timeout, |member| member.delays.extended(timeout))
+        self.broker.cluster.joined().map_or(timeout, |joined| joined.delays.extended(timeout))
     }
 
     fn log_in<'a>(
@@ -57,13 +57,13 @@ impl Host for NodeHost {
         secret: &'a str,
     ) -> BoxFuture<'a, Result<LoginName, LoginRefused>> {
         Box::pin(async move {
-            let member = self.broker.cluster.member().filter(|member| member.knows_users());
-            let member = member.ok_or_else(|| {
+            let joined = self.broker.cluster.joined().filter(|joined| joined.knows_users());
+            let joined = joined.ok_or_else(|| {
                 LoginRefused::NotReady("the node is starting and cannot check a login yet".to_owned())
             })?;
             // Encode as a SASL PLAIN message, which is verified off the async threads.
             let message = format!("\0{name}\0{secret}");
-            let checked = self.broker.logins.check_plain(member, visitor.from.ip(), message.as_bytes()).await;
+            let checked = self.broker.logins.check_plain(joined, visitor.from.ip(), message.as_bytes()).await;
             checked.map(|user| user.login).map_err(|error| match error {
                 ScramError::TooManyTries(seconds) => LoginRefused::TooManyTries(seconds),
                 error => LoginRefused::Wrong(error.to_string()),
@@ -92,19 +92,19 @@ impl Host for NodeHost {
     }
 
     fn session_key(&self, login: &LoginName) -> Option<[u8; 32]> {
-        session_key(self.broker.cluster.member()?, login)
+        session_key(self.broker.cluster.joined()?, login)
     }
 
     fn login_mark(&self, login: &LoginName) -> Option<[u8; 32]> {
-        login_mark(self.broker.cluster.member()?, login)
+        login_mark(self.broker.cluster.joined()?, login)
     }
 
     fn look(&self) -> BoxFuture<'_, Result<Sight, String>> {
-        Box::pin(self.sight(|member| self.descriptions.lock().current(member)))
+        Box::pin(self.sight(|joined| self.descriptions.lock().current(joined)))
     }
 
     fn look_at_changes(&self) -> BoxFuture<'_, Result<Sight, String>> {
-        Box::pin(self.sight(|member| member.look_at_changes().into()))
+        Box::pin(self.sight(|joined| joined.look_at_changes().into()))
     }
 
     fn stopping(&self) -> BoxFuture<'_, ()> {

@@ -24,7 +24,7 @@ use quorate_node_broker::{
     access::{Access, Requirement},
     caller::Caller,
 };
-use quorate_node_cluster::{Member, certificates::names};
+use quorate_node_cluster::{JoinedNode, certificates::names};
 use quorate_protocol::{ApiError, scram::ScramError};
 
 use super::probes;
@@ -68,24 +68,24 @@ pub(super) async fn respond(broker: Arc<Broker>, caller: &Caller, request: &Part
 /// Checks the preconditions of [`check`]: the node has loaded its users, and the client is not a third-party web
 /// page.
 async fn admit(broker: &Broker, caller: &Caller, request: &Parts) -> Result<(), (StatusCode, String)> {
-    let member = caller.member(&broker.cluster);
+    let joined = caller.joined(&broker.cluster);
     // A page can change this header of its browser, but cannot remove it.
     let is_anonymous_browser = request.headers.contains_key(ACCEPT_LANGUAGE)
-        && member.is_some_and(|member| {
-            Access::default().holds(&member.metadata.state(), &Grant::Cluster(ClusterRight::Monitor))
+        && joined.is_some_and(|joined| {
+            Access::default().holds(&joined.metadata.state(), &Grant::Cluster(ClusterRight::Monitor))
         });
     if !caller.is_local() && !is_anonymous_browser {
         // Until then, the local metadata may not show yet that the cluster requires authentication.
         let why = "the node is starting and cannot authorize access to the metrics yet; try again";
-        return member.map(|_| ()).ok_or_else(|| (StatusCode::SERVICE_UNAVAILABLE, why.to_owned()));
+        return joined.map(|_| ()).ok_or_else(|| (StatusCode::SERVICE_UNAVAILABLE, why.to_owned()));
     }
     // Browsers always send a `Host` header.
     let Some(host) = request.headers.get(HOST) else { return Ok(()) };
     let names = names(broker.cluster.config());
     let Err(unknown) = quorate_http::check_host(&names, host.to_str().unwrap_or_default()) else { return Ok(()) };
     // A page can send arbitrary credentials, so they must be verified.
-    let has_permission = match member.filter(|_| !is_anonymous_browser) {
-        Some(member) => check_permission(broker, member, caller, request.headers.get(AUTHORIZATION)).await.is_ok(),
+    let has_permission = match joined.filter(|_| !is_anonymous_browser) {
+        Some(joined) => check_permission(broker, joined, caller, request.headers.get(AUTHORIZATION)).await.is_ok(),
         None => false,
     };
     if has_permission { Ok(()) } else { Err((StatusCode::FORBIDDEN, unknown)) }
@@ -98,14 +98,14 @@ pub(super) async fn check(
     authorization: Option<&HeaderValue>,
 ) -> Result<(), AuthError> {
     // A node has no metrics until it has joined a cluster.
-    let Some(member) = broker.cluster.member().filter(|_| !caller.is_local()) else { return Ok(()) };
-    check_permission(broker, member, caller, authorization).await
+    let Some(joined) = broker.cluster.joined().filter(|_| !caller.is_local()) else { return Ok(()) };
+    check_permission(broker, joined, caller, authorization).await
 }
 
 /// Checks that a client may read the metrics, without the exemption for local clients.
 async fn check_permission(
     broker: &Broker,
-    member: &Member,
+    joined: &JoinedNode,
     caller: &Caller,
     authorization: Option<&HeaderValue>,
 ) -> Result<(), AuthError> {
@@ -113,7 +113,7 @@ async fn check_permission(
     let authorize = |who: &Identity| -> Result<(), ApiError> {
         let access = Access::default();
         access.follow(who);
-        access.check(&member.metadata.state(), Requirement::Cluster(ClusterRight::Monitor))
+        access.check(&joined.metadata.state(), Requirement::Cluster(ClusterRight::Monitor))
     };
     let Err(needs_login) = authorize(&Identity::Anonymous) else { return Ok(()) };
     if !caller.may_log_in() {
@@ -128,6 +128,6 @@ async fn check_permission(
     };
     // Encode as a SASL PLAIN message, which is verified off the async threads.
     let login = format!("\0{name}\0{secret}");
-    let user = broker.logins.check_plain(member, from, login.as_bytes()).await?;
+    let user = broker.logins.check_plain(joined, from, login.as_bytes()).await?;
     authorize(&Identity::User(user.login)).map_err(|error| AuthError::Forbidden(error.message))
 }

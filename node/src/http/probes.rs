@@ -9,10 +9,7 @@
 //!
 //! The first two require no authentication: they reveal nothing sensitive, and their callers have no credentials.
 
-use std::{
-    sync::{Arc, atomic::Ordering::Acquire},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use http_body_util::Full;
 use hyper::{
@@ -129,22 +126,22 @@ pub(crate) async fn watch_catch_up(broker: Arc<Broker>) {
 
 /// Returns the reason that the node is not ready for clients, if any.
 async fn not_ready(broker: &Broker, must_catch_up: bool) -> Option<String> {
-    let Some(member) = broker.cluster.member() else { return Some("the node is not part of a cluster yet".to_owned()) };
-    if member.metadata.state().node(member.identity.node).is_none() {
+    let Some(joined) = broker.cluster.joined() else { return Some("the node is not part of a cluster yet".to_owned()) };
+    if joined.metadata.state().node(joined.identity.node).is_none() {
         return Some("the node has not received the metadata of its cluster yet".to_owned());
     }
-    if member.awaits_restore() {
+    if joined.awaits_restore() {
         return Some("the restore of the cluster has not begun yet".to_owned());
     }
-    let of_node = |why: String| format!("node {}: {why}", member.identity.node);
+    let of_node = |why: String| format!("node {}: {why}", joined.identity.node);
     // Later replicas do not count, or a new topic would take all nodes out of service at once.
-    let starting = if member.has_caught_up.load(Acquire) { 0 } else { member.replicas.starting() };
+    let starting = if joined.startup.has_caught_up() { 0 } else { joined.replicas.starting() };
     match starting {
-        0 if must_catch_up => match member.cannot_serve_readers() {
+        0 if must_catch_up => match joined.cannot_serve_readers() {
             Some(why) => Some(of_node(why)),
-            None => caught_up::missing(member).await,
+            None => caught_up::missing(joined).await,
         },
-        0 => member.cannot_serve().map(of_node),
+        0 => joined.cannot_serve().map(of_node),
         count => Some(format!("{count} replicas are still being opened")),
     }
 }

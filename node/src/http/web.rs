@@ -219,7 +219,7 @@ impl Web {
     /// Returns a fingerprint that distinguishes a certificate's login from a later login with the same name.
     fn mark(&self, who: &Identity) -> Option<[u8; 32]> {
         match who {
-            Identity::User(login) => login_mark(self.broker.cluster.member()?, login),
+            Identity::User(login) => login_mark(self.broker.cluster.joined()?, login),
             Identity::Certified(_) | Identity::Anonymous | Identity::Owner => None,
         }
     }

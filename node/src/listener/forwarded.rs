@@ -15,7 +15,7 @@ use quorate_node_broker::{
     caller::{Caller, Channel},
     session::{ClientListener, ClientSession},
 };
-use quorate_node_cluster::{Member, log_limit, net::Stream};
+use quorate_node_cluster::{JoinedNode, log_limit, net::Stream};
 use quorate_protocol::{HandshakeError, Verdict, answer_hello, hear_hello};
 use serde::{Deserialize, Serialize};
 use tokio::{
@@ -59,21 +59,21 @@ impl ForwardedClient {
     }
 
     /// Returns true if this node also accepts the client.
-    async fn is_accepted(&self, member: &Member) -> bool {
+    async fn is_accepted(&self, joined: &JoinedNode) -> bool {
         match &self.who {
             // The owner connects only through the admin socket in the data directory.
             Identity::Owner => false,
             Identity::User(login) => {
-                member.metadata.wait_applied(self.metadata_index, METADATA_WAIT_MAX).await;
-                self.key.is_some() && login_mark(member, login) == self.key
+                joined.metadata.wait_applied(self.metadata_index, METADATA_WAIT_MAX).await;
+                self.key.is_some() && login_mark(joined, login) == self.key
             }
             Identity::Certified(_) => {
-                member.metadata.wait_applied(self.metadata_index, METADATA_WAIT_MAX).await;
-                member.metadata.state().rights(&self.who).is_some()
+                joined.metadata.wait_applied(self.metadata_index, METADATA_WAIT_MAX).await;
+                joined.metadata.state().rights(&self.who).is_some()
             }
             // Exposing the HTTP port to other machines, for example for metrics, must not expose the client port.
             Identity::Anonymous => {
-                self.from.ip().to_canonical().is_loopback() || member.config.exposed_to_clients().is_some()
+                self.from.ip().to_canonical().is_loopback() || joined.config.exposed_to_clients().is_some()
             }
         }
     }
@@ -93,8 +93,8 @@ pub(crate) async fn serve_forwarded(broker: Arc<Broker>, mut stream: Stream) {
 impl ForwardedClient {
     /// Serves the client at the other end of a stream.
     pub(crate) async fn serve(self, broker: Arc<Broker>, mut stream: Stream) {
-        let Some(member) = broker.cluster.member() else { return };
-        if !self.is_accepted(member).await {
+        let Some(joined) = broker.cluster.joined() else { return };
+        if !self.is_accepted(joined).await {
             // The login is no longer valid, or was never valid on this node.
             broker.audit.count_unauthenticated("connect", self.from.ip());
             if let Err(error) = reject(&mut stream).await {

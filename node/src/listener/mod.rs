@@ -168,8 +168,8 @@ async fn dispatch(
 fn identify_certificate(session: &mut ClientSession, certificate: &ClientCertificate) -> Result<(), HandshakeError> {
     if session.caller.who == Identity::Anonymous {
         // Until the users are loaded, the certificate cannot be recognized and the client would remain unauthenticated.
-        let member = session.member().map_err(|_| HandshakeError::NotReady)?;
-        session.caller.who = session.broker.logins.identify_certificate(member, session.caller.from.ip(), certificate);
+        let joined = session.joined().map_err(|_| HandshakeError::NotReady)?;
+        session.caller.who = session.broker.logins.identify_certificate(joined, session.caller.from.ip(), certificate);
         session.access.show(certificate.key());
         session.access.follow(&session.caller.who);
     }

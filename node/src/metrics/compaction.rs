@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::CompactionInfo;
 use quorate_raft::CompactionStatus;
 
@@ -18,10 +18,10 @@ struct TopicSizes {
 }
 
 /// Adds the metrics, with at most `series_max` series for topics. Returns the number of series that it has left out.
-pub(super) fn collect(samples: &mut Samples, member: &Member, series_max: usize) -> usize {
-    let state = member.metadata.state();
-    let partitions = member.compacted_partitions();
-    let totals = member.cleaner.totals();
+pub(super) fn collect(samples: &mut Samples, joined: &JoinedNode, series_max: usize) -> usize {
+    let state = joined.metadata.state();
+    let partitions = joined.compacted_partitions();
+    let totals = joined.cleaner.totals();
     samples.add(&catalog::COMPACTION_PASSES, &[], totals.passes);
     samples.add(&catalog::COMPACTION_FAILURES, &[], totals.failures);
     samples.add(&catalog::COMPACTION_READ_BYTES, &[], totals.read_bytes);
@@ -31,7 +31,7 @@ pub(super) fn collect(samples: &mut Samples, member: &Member, series_max: usize)
         partitions.iter().filter(|(_, status)| is_counted(status)).count() as f64
     };
     samples.add(&catalog::COMPACTION_DUE_PARTITIONS, &[], count(&|status| status.due_for.is_some()));
-    samples.add(&catalog::COMPACTION_OVERDUE_PARTITIONS, &[], count(&|status| member.is_compaction_overdue(status)));
+    samples.add(&catalog::COMPACTION_OVERDUE_PARTITIONS, &[], count(&|status| joined.is_compaction_overdue(status)));
     samples.add(&catalog::COMPACTION_FAILED_PARTITIONS, &[], count(&|status| status.failure.is_some()));
     // Sorted, so that every scrape omits the same series.
     let mut topics: BTreeMap<String, TopicSizes> = BTreeMap::new();

@@ -11,7 +11,7 @@ use quorate::Lag;
 use quorate_cluster_config::{Name, PartitionId, TopicId, visible};
 use quorate_metadata::{MetadataState, TopicRow};
 use quorate_node_broker::{Broker, coordinators::Committed};
-use quorate_node_cluster::{LedSize, Member};
+use quorate_node_cluster::{JoinedNode, LedSize};
 use tokio::runtime::Handle;
 
 use super::{catalog, samples::Samples};
@@ -36,12 +36,12 @@ pub(super) struct TopicSeries {
 
 impl TopicSeries {
     /// Waits for the coordinators, so it must not run on a thread of the runtime.
-    pub(super) fn take(broker: &Broker, member: &Arc<Member>) -> Self {
-        let state = member.metadata.state();
-        let offsets = broker.coordinators.committed(member, SERIES_MAX);
+    pub(super) fn take(broker: &Broker, joined: &Arc<JoinedNode>) -> Self {
+        let state = joined.metadata.state();
+        let offsets = broker.coordinators.committed(joined, SERIES_MAX);
         let offsets = Handle::current().block_on(async { tokio::time::timeout(OFFSETS_TIMEOUT, offsets).await });
         let mut offsets = offsets.unwrap_or_default();
-        let view = member.view();
+        let view = joined.view();
         let mut retained: BTreeMap<PartitionId, Range<u64>> = BTreeMap::new();
         let mut uncommitted = uncommitted(&state, &offsets);
         let all = || offsets.offsets.iter().chain(&uncommitted);
@@ -50,7 +50,7 @@ impl TopicSeries {
             *range = range.start.max(replica.log_start_offset)..range.end.max(replica.high_watermark);
         }
         let unsettled = all().filter(|(_, id, offset)| retained.get(id).is_some_and(|range| *offset != range.end));
-        let ends = Handle::current().block_on(member.record_ends(unsettled.map(|(_, id, _)| *id).collect()));
+        let ends = Handle::current().block_on(joined.record_ends(unsettled.map(|(_, id, _)| *id).collect()));
         let end = |id: &PartitionId| Some(ends.get(id)?.end.max(retained.get(id)?.end));
         let beyond_end =
             offsets.offsets.extract_if(.., |(_, id, offset)| end(id).is_some_and(|end| *offset > end)).count();
@@ -67,7 +67,7 @@ impl TopicSeries {
         });
         offsets.offsets.extend(uncommitted);
         let name = |topic| state.topic(topic).map(|row| row.name.to_string());
-        Self { beyond_end, ..Self::of(name, member.replicas.led_sizes(), &offsets, &retained) }
+        Self { beyond_end, ..Self::of(name, joined.replicas.led_sizes(), &offsets, &retained) }
     }
 
     /// Returns the number of further series that the limit allows.

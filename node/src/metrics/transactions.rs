@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use quorate_cluster_config::TopicId;
 use quorate_node_broker::counters::COUNTERS;
-use quorate_node_cluster::{HeldPartition, Member};
+use quorate_node_cluster::{HeldPartition, JoinedNode};
 use quorate_raft::WallClock;
 
 use super::{catalog, samples::Samples};
@@ -12,13 +12,13 @@ use super::{catalog, samples::Samples};
 const SERIES_PER_PARTITION: usize = 3;
 
 /// Adds the metrics, and subtracts the series for partitions from `unused`. Returns the number of series that it has left out.
-pub(super) fn collect(samples: &mut Samples, member: &Member, unused: &mut usize) -> usize {
+pub(super) fn collect(samples: &mut Samples, joined: &JoinedNode, unused: &mut usize) -> usize {
     samples.add(&catalog::TRANSACTIONS_COMMITTED, &[], COUNTERS.transactions_committed.load(Relaxed));
     samples.add(&catalog::TRANSACTIONS_ABORTED, &[], COUNTERS.transactions_aborted.load(Relaxed));
     samples.add(&catalog::TRANSACTIONS_TIMED_OUT, &[], COUNTERS.transactions_timed_out.load(Relaxed));
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let name = |topic| state.topic(topic).map(|row| row.name.to_string());
-    collect_held(samples, member.held_partitions(), name, member.clock.now_ms(), unused)
+    collect_held(samples, joined.held_partitions(), name, joined.clock.now_ms(), unused)
 }
 
 fn collect_held(

@@ -27,12 +27,12 @@ pub(super) async fn fetch(
     request: FetchRequest,
     deadline: Instant,
 ) -> Result<SparseFetchResponse, ApiError> {
-    let member = session.member()?;
+    let joined = session.joined()?;
     let scope = FetchScope::strict(session, request.max_bytes, request.max_wait)?.with_deadline(deadline);
     let until = scope.until();
     let bytes_min = (request.min_bytes as usize).clamp(1, scope.bytes_max());
     let id = PartitionId { topic: request.topic, index: request.partition };
-    let reader = PartitionReader::open(member, id, request.offset, request.serve_from)?
+    let reader = PartitionReader::open(joined, id, request.offset, request.serve_from)?
         .for_version(version)
         .with_gaps(gaps)
         .with_isolation(isolation);

@@ -32,36 +32,36 @@ use super::{fetch, parked_fetches, server::Server, transactions};
 
 impl QuorateApi for Server {
     async fn cluster_info(self, _: Context) -> Result<ClusterInfo, ApiError> {
-        let member = self.session.member()?;
-        let mut info = member.cluster_info(self.visible());
-        self.session.listener.readdress(member, &mut info.nodes).await;
+        let joined = self.session.joined()?;
+        let mut info = joined.cluster_info(self.visible());
+        self.session.listener.readdress(joined, &mut info.nodes).await;
         Ok(info)
     }
 
     async fn identity(self, _: Context) -> Result<NodeIdentity, ApiError> {
-        let identity = &self.session.member()?.identity;
+        let identity = &self.session.joined()?.identity;
         Ok(NodeIdentity { cluster: identity.cluster, node: identity.node })
     }
 
     async fn topics(self, _: Context, request: TopicsRequest) -> Result<TopicsResponse, ApiError> {
-        let member = self.session.member()?;
+        let joined = self.session.joined()?;
         // A user without any permission must reach a coordinator, too: it names the permission that is missing.
         let is_by_id = matches!(request.selector, TopicSelector::Id(_));
         let is_visible = |state: &MetadataState, topic: &TopicRow| {
             self.session.access.sees(state, topic) || is_by_id && topic.name.has_coordinators()
         };
-        let mut found = member.topics(&request, is_visible).await.map_err(|error| match &request.selector {
-            TopicSelector::Name(name) => self.session.access.explain_unknown(&member.metadata.state(), name, error),
+        let mut found = joined.topics(&request, is_visible).await.map_err(|error| match &request.selector {
+            TopicSelector::Name(name) => self.session.access.explain_unknown(&joined.metadata.state(), name, error),
             TopicSelector::All | TopicSelector::Id(_) => error,
         })?;
-        self.session.listener.readdress(member, &mut found.nodes).await;
+        self.session.listener.readdress(joined, &mut found.nodes).await;
         Ok(found)
     }
 
     async fn topics_page(self, _: Context, request: TopicsPageRequest) -> Result<TopicsPage, ApiError> {
-        let member = self.session.member()?;
-        let mut page = member.topics_page(&request, self.visible()).await?;
-        self.session.listener.readdress(member, &mut page.found.nodes).await;
+        let joined = self.session.joined()?;
+        let mut page = joined.topics_page(&request, self.visible()).await?;
+        self.session.listener.readdress(joined, &mut page.found.nodes).await;
         Ok(page)
     }
 
@@ -74,26 +74,26 @@ impl QuorateApi for Server {
         context: Context,
         request: WithOptions<CreateTopicRequest>,
     ) -> Result<TopicInfo, ApiError> {
-        admin::create_topic(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+        admin::create_topic(self.session.joined()?, &self.session.access, request, work_until(context.deadline)).await
     }
 
     async fn delete_topic(self, context: Context, request: DeleteTopicRequest) -> Result<u64, ApiError> {
-        let member = self.session.member()?;
+        let joined = self.session.joined()?;
         let deadline = work_until(context.deadline);
-        self.session.broker.archive.back_up(member, &[request.id], false, archive::backup_deadline(deadline)).await;
-        admin::delete_topic(member, &self.session.access, request, deadline).await
+        self.session.broker.archive.back_up(joined, &[request.id], false, archive::backup_deadline(deadline)).await;
+        admin::delete_topic(joined, &self.session.access, request, deadline).await
     }
 
     async fn drain(self, context: Context, request: DrainRequest) -> Result<u64, ApiError> {
-        admin::drain(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+        admin::drain(self.session.joined()?, &self.session.access, request, work_until(context.deadline)).await
     }
 
     async fn add_node(self, context: Context, request: AddNodeRequest) -> Result<NodeId, ApiError> {
-        admin::add_node(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+        admin::add_node(self.session.joined()?, &self.session.access, request, work_until(context.deadline)).await
     }
 
     async fn remove_node(self, context: Context, request: RemoveNodeRequest) -> Result<u64, ApiError> {
-        admin::remove_node(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+        admin::remove_node(self.session.joined()?, &self.session.access, request, work_until(context.deadline)).await
     }
 
     async fn alter_topic(self, context: Context, request: AlterTopicRequest) -> Result<u64, ApiError> {
@@ -101,7 +101,7 @@ impl QuorateApi for Server {
     }
 
     async fn topic_options(self, _: Context, request: TopicOptionsRequest) -> Result<TopicOptions, ApiError> {
-        self.session.member()?.topic_options(request).await
+        self.session.joined()?.topic_options(request).await
     }
 
     async fn alter_topic_with_options(
@@ -109,32 +109,32 @@ impl QuorateApi for Server {
         context: Context,
         request: WithOptions<AlterTopicRequest>,
     ) -> Result<u64, ApiError> {
-        admin::alter_topic(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+        admin::alter_topic(self.session.joined()?, &self.session.access, request, work_until(context.deadline)).await
     }
 
     async fn outlook(self, _: Context, topic: TopicId) -> Result<Vec<OutlookInfo>, ApiError> {
-        recovery::outlook(self.session.member()?, topic).await
+        recovery::outlook(self.session.joined()?, topic).await
     }
 
     async fn recover_partition(self, context: Context, request: RecoverRequest) -> Result<u64, ApiError> {
-        recovery::recover(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+        recovery::recover(self.session.joined()?, &self.session.access, request, work_until(context.deadline)).await
     }
 
     async fn consumer_groups_topic(self, context: Context) -> Result<TopicId, ApiError> {
-        coordinators::topic(self.session.member()?, work_until(context.deadline)).await
+        coordinators::topic(self.session.joined()?, work_until(context.deadline)).await
     }
 
     async fn coordinate(self, context: Context, request: CoordinatorRequest) -> Result<GroupResponse, ApiError> {
         let deadline = work_until(context.deadline);
-        let member = self.session.member()?;
+        let joined = self.session.joined()?;
         let mut response = self
             .session
             .broker
             .coordinators
-            .coordinate(member, &self.session.access, request, &self.connection, deadline)
+            .coordinate(joined, &self.session.access, request, &self.connection, deadline)
             .await?;
         if let GroupResponse::Groups(groups) = &mut response {
-            let state = member.metadata.state();
+            let state = joined.metadata.state();
             groups.retain(|group| self.session.access.on_group(&state, &group.name) >= GroupAccess::See);
             // One name that an older client cannot decode would fail its whole list.
             groups.retain(|group| self.version >= FREE_FORM_GROUPS_SINCE || !group.name.is_free_form());
@@ -143,19 +143,19 @@ impl QuorateApi for Server {
     }
 
     async fn rebalance(self, context: Context) -> Result<u64, ApiError> {
-        admin::rebalance(self.session.member()?, &self.session.access, work_until(context.deadline)).await
+        admin::rebalance(self.session.joined()?, &self.session.access, work_until(context.deadline)).await
     }
 
     async fn cancel_moves(self, context: Context) -> Result<u32, ApiError> {
-        admin::cancel_moves(self.session.member()?, &self.session.access, work_until(context.deadline)).await
+        admin::cancel_moves(self.session.joined()?, &self.session.access, work_until(context.deadline)).await
     }
 
     async fn tasks(self, _: Context, min_metadata_index: u64) -> Result<TasksResponse, ApiError> {
-        self.session.member()?.current_tasks(min_metadata_index, self.visible()).await
+        self.session.joined()?.current_tasks(min_metadata_index, self.visible()).await
     }
 
     async fn allocate_producer_id(self, context: Context) -> Result<ProducerId, ApiError> {
-        admin::allocate_producer_id(self.session.member()?, work_until(context.deadline)).await
+        admin::allocate_producer_id(self.session.joined()?, work_until(context.deadline)).await
     }
 
     async fn produce(self, _: Context, request: ProduceRequest) -> Result<ProduceResponse, ApiError> {
@@ -175,7 +175,7 @@ impl QuorateApi for Server {
     }
 
     async fn tiers(self, context: Context, partition: PartitionId) -> Result<Tiers, ApiError> {
-        Box::pin(lookups::archived_part(self.session.member()?, partition, work_until(context.deadline))).await
+        Box::pin(lookups::archived_part(self.session.joined()?, partition, work_until(context.deadline))).await
     }
 
     async fn read_key(self, context: Context, request: KeyRequest) -> Result<KeyResponse, ApiError> {
@@ -185,42 +185,42 @@ impl QuorateApi for Server {
     async fn archive(self, context: Context, request: ArchiveRequest) -> Result<ArchiveStatus, ApiError> {
         let session = &self.session;
         let deadline = work_until(context.deadline);
-        Box::pin(session.broker.archive.administer(session.member()?, &session.access, request, deadline)).await
+        Box::pin(session.broker.archive.administer(session.joined()?, &session.access, request, deadline)).await
     }
 
     async fn healing(self, context: Context, request: HealingRequest) -> Result<HealingStatus, ApiError> {
-        admin::healing(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+        admin::healing(self.session.joined()?, &self.session.access, request, work_until(context.deadline)).await
     }
 
     async fn restore_topic(self, context: Context, request: RestoreTopicRequest) -> Result<RestoredTopic, ApiError> {
         let session = &self.session;
         let deadline = work_until(context.deadline);
-        Box::pin(session.broker.archive.restore_topic(session.member()?, &session.access, request, deadline)).await
+        Box::pin(session.broker.archive.restore_topic(session.joined()?, &session.access, request, deadline)).await
     }
 
     async fn restore(self, context: Context, request: RestoreRequest) -> Result<RestorePlan, ApiError> {
         let session = &self.session;
         let deadline = work_until(context.deadline);
-        Box::pin(session.broker.archive.restore(session.member()?, &session.access, request, deadline)).await
+        Box::pin(session.broker.archive.restore(session.joined()?, &session.access, request, deadline)).await
     }
 
     async fn back_up_topic(self, context: Context, topic: TopicId) -> Result<bool, ApiError> {
         let deadline = before(context.deadline, BACKUP_MARGIN);
-        Ok(self.session.broker.archive.back_up(self.session.member()?, &[topic], true, deadline).await)
+        Ok(self.session.broker.archive.back_up(self.session.joined()?, &[topic], true, deadline).await)
     }
 
     async fn restore_periods(self, _: Context, topic: Option<TopicName>) -> Result<Vec<RestorePeriod>, ApiError> {
-        Box::pin(archive::periods_of_cluster(self.session.member()?, topic)).await
+        Box::pin(archive::periods_of_cluster(self.session.joined()?, topic)).await
     }
 
     async fn restore_progress(self, _: Context, topic: Option<TopicName>) -> Result<(u64, u64), ApiError> {
-        Ok(Box::pin(self.session.broker.archive.restore_progress(self.session.member()?, topic)).await)
+        Ok(Box::pin(self.session.broker.archive.restore_progress(self.session.joined()?, topic)).await)
     }
 
     async fn timeline(self, _: Context, request: TopicOptionsRequest) -> Result<Timeline, ApiError> {
-        let member = self.session.member()?;
-        member.wait_for_metadata(request.min_metadata_index).await?;
-        Ok(member.metadata.state().timeline(request.topic).map(|known| Timeline::clone(known)).unwrap_or_default())
+        let joined = self.session.joined()?;
+        joined.wait_for_metadata(request.min_metadata_index).await?;
+        Ok(joined.metadata.state().timeline(request.topic).map(|known| Timeline::clone(known)).unwrap_or_default())
     }
 
     async fn key_index(self, context: Context, partition: PartitionId) -> Result<KeyIndexInfo, ApiError> {
@@ -244,10 +244,10 @@ impl QuorateApi for Server {
     }
 
     async fn transactions_topic(self, context: Context, create: bool) -> Result<Option<TopicId>, ApiError> {
-        let member = self.session.member()?;
+        let joined = self.session.joined()?;
         match create {
-            true => quorate_node_broker::transactions::topic(member, work_until(context.deadline)).await.map(Some),
-            false => Ok(member.metadata.state().topic_named(&TopicName::transactions()).map(|topic| topic.id)),
+            true => quorate_node_broker::transactions::topic(joined, work_until(context.deadline)).await.map(Some),
+            false => Ok(joined.metadata.state().topic_named(&TopicName::transactions()).map(|topic| topic.id)),
         }
     }
 
@@ -281,11 +281,11 @@ impl QuorateApi for Server {
         context: Context,
         partition: PartitionId,
     ) -> Result<PartitionTransactions, ApiError> {
-        lookups::transactions(self.session.member()?, partition, work_until(context.deadline)).await
+        lookups::transactions(self.session.joined()?, partition, work_until(context.deadline)).await
     }
 
     async fn replica_transactions(self, _: Context, partition: PartitionId) -> Result<Vec<OpenTransaction>, ApiError> {
-        lookups::replica_transactions(self.session.member()?, partition)
+        lookups::replica_transactions(self.session.joined()?, partition)
     }
 
     async fn fetch_any(self, context: Context, request: FetchAnyRequest) -> Result<FetchAnyResponse, ApiError> {
@@ -295,7 +295,7 @@ impl QuorateApi for Server {
 
     async fn trim(self, context: Context, request: TrimRequest) -> Result<TrimResponse, ApiError> {
         trim::trim(
-            self.session.member()?,
+            self.session.joined()?,
             &self.session.access,
             request,
             trim::Trimmable::All,
@@ -305,36 +305,36 @@ impl QuorateApi for Server {
     }
 
     async fn compact(self, context: Context, request: CompactionRequest) -> Result<CompactionTicket, ApiError> {
-        compaction::compact(self.session.member()?, &self.session.access, request, work_until(context.deadline)).await
+        compaction::compact(self.session.joined()?, &self.session.access, request, work_until(context.deadline)).await
     }
 
     async fn compaction_info(self, _: Context, request: CompactionRequest) -> Result<CompactionInfo, ApiError> {
-        compaction::compaction_info(self.session.member()?, request)
+        compaction::compaction_info(self.session.joined()?, request)
     }
 
     async fn erasure(self, context: Context, request: ErasureRequest) -> Result<ErasureInfo, ApiError> {
-        compaction::erasure(self.session.member()?, request, work_until(context.deadline)).await
+        compaction::erasure(self.session.joined()?, request, work_until(context.deadline)).await
     }
 
     async fn partition_count(self, context: Context, request: PartitionCountRequest) -> Result<u32, ApiError> {
-        count::partition_count(self.session.member()?, request, work_until(context.deadline)).await
+        count::partition_count(self.session.joined()?, request, work_until(context.deadline)).await
     }
 
     async fn conditions(self, _: Context) -> Result<Vec<Condition>, ApiError> {
-        Ok(self.session.member()?.conditions())
+        Ok(self.session.joined()?.conditions())
     }
 
     async fn authority(self, _: Context) -> Result<AuthorityInfo, ApiError> {
-        certificates::authority(self.session.member()?)
+        certificates::authority(self.session.joined()?)
     }
 
     async fn certificate(self, _: Context) -> Result<CertificateInfo, ApiError> {
-        certificates::certificate(self.session.member()?)
+        certificates::certificate(self.session.joined()?)
     }
 
     async fn change_authority(self, context: Context, change: AuthorityChange) -> Result<u64, ApiError> {
         certificates::change_authority(
-            self.session.member()?,
+            self.session.joined()?,
             &self.session.access,
             change,
             work_until(context.deadline),
@@ -343,16 +343,16 @@ impl QuorateApi for Server {
     }
 
     async fn release_producer(self, context: Context, request: ReleaseRequest) -> Result<(), ApiError> {
-        release_producer::release(self.session.member()?, request, work_until(context.deadline)).await
+        release_producer::release(self.session.joined()?, request, work_until(context.deadline)).await
     }
 
     async fn security(self, context: Context, request: SecurityRequest) -> Result<SecurityResponse, ApiError> {
-        let response = security::handle(self.session.member()?, &self.session, request, work_until(context.deadline));
+        let response = security::handle(self.session.joined()?, &self.session, request, work_until(context.deadline));
         Ok(response.await?.for_version(self.version))
     }
 
     async fn offsets(self, context: Context, request: OffsetsRequest) -> Result<OffsetsResponse, ApiError> {
-        lookups::offsets(self.session.member()?, request, work_until(context.deadline)).await
+        lookups::offsets(self.session.joined()?, request, work_until(context.deadline)).await
     }
 
     async fn offset_at_timestamp(
@@ -360,7 +360,7 @@ impl QuorateApi for Server {
         context: Context,
         request: TimestampRequest,
     ) -> Result<OffsetsResponse, ApiError> {
-        lookups::offset_at_timestamp(self.session.member()?, request, work_until(context.deadline)).await
+        lookups::offset_at_timestamp(self.session.joined()?, request, work_until(context.deadline)).await
     }
 
     async fn record_ends(
@@ -369,15 +369,15 @@ impl QuorateApi for Server {
         partitions: Vec<PartitionId>,
     ) -> Result<Vec<(PartitionId, Range<u64>)>, ApiError> {
         let partitions = partitions.into_iter().take(limits::OFFSETS_PER_GROUP_MAX).collect();
-        Ok(Box::pin(self.session.member()?.record_ends(partitions)).await.into_iter().collect())
+        Ok(Box::pin(self.session.joined()?.record_ends(partitions)).await.into_iter().collect())
     }
 
     async fn arrival_times(self, context: Context, request: ArrivalTimesRequest) -> Result<Vec<Option<i64>>, ApiError> {
-        lookups::arrival_times(self.session.member()?, request, work_until(context.deadline)).await
+        lookups::arrival_times(self.session.joined()?, request, work_until(context.deadline)).await
     }
 
     async fn arrival_time(self, context: Context, request: ArrivalRequest) -> Result<Option<i64>, ApiError> {
-        lookups::arrival_time(self.session.member()?, request, work_until(context.deadline)).await
+        lookups::arrival_time(self.session.joined()?, request, work_until(context.deadline)).await
     }
 }
 

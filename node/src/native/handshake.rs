@@ -47,7 +47,7 @@ where
 fn verdict_for(session: &ClientSession, wants_login: bool) -> Verdict {
     match wants_login {
         true if !session.caller.may_log_in() => Verdict::TlsNeeded,
-        true if session.member().is_err() => Verdict::NotReady,
+        true if session.joined().is_err() => Verdict::NotReady,
         false if session.needs_login() => Verdict::LoginNeeded,
         // A node that is not ready serves no requests yet. Once it is ready, it authorizes each request.
         _ => Verdict::Accepted,
@@ -58,7 +58,7 @@ async fn log_in<S>(session: &mut ClientSession, stream: &mut S) -> Result<Admiss
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let member = session.member().map_err(|_| HandshakeError::NotReady)?;
+    let joined = session.joined().map_err(|_| HandshakeError::NotReady)?;
     let logins = &session.broker.logins;
     let from = session.caller.from.ip();
     let binding = match &session.caller.channel {
@@ -66,10 +66,10 @@ where
         Channel::Tls { binding } => Some(&binding[..]),
     };
     let first = receive_login_message(stream).await?;
-    let (challenge, pending) = logins.begin(member, from, LOGIN_HASH, &first, binding)?;
+    let (challenge, pending) = logins.begin(joined, from, LOGIN_HASH, &first, binding)?;
     send_login_message(stream, &challenge).await?;
     let proof = receive_login_message(stream).await?;
-    let (last, user) = logins.finish(member, pending, &proof)?;
+    let (last, user) = logins.finish(joined, pending, &proof)?;
     let admission = session.admit_as(Identity::User(user.login)).map_err(ScramError::from)?;
     send_login_message(stream, &last).await?;
     Ok(admission)

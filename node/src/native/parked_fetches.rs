@@ -12,7 +12,7 @@ use quorate_node_broker::{
     partitions::{fetch_scope::FetchScope, read::PartitionReader},
     session::ClientSession,
 };
-use quorate_node_cluster::{Member, budget::ClientBudget};
+use quorate_node_cluster::{JoinedNode, budget::ClientBudget};
 use quorate_protocol::{ApiError, ErrorCode, FetchAnyRequest, FetchAnyResponse, PARKED_FETCHES_MAX, ParkedFetch};
 use tokio::{
     sync::{Mutex, watch},
@@ -91,12 +91,12 @@ pub(super) async fn fetch_any(
     request: FetchAnyRequest,
     deadline: Instant,
 ) -> Result<FetchAnyResponse, ApiError> {
-    let member = session.member()?;
-    let scope = FetchScope::new(session, member, RESPONSE_BYTES_MAX, request.max_wait).with_deadline(deadline);
+    let joined = session.joined()?;
+    let scope = FetchScope::new(session, joined, RESPONSE_BYTES_MAX, request.max_wait).with_deadline(deadline);
     let slots = session.parking_budget();
-    let new = request.fetches.into_iter().map(|fetch| park(member, &scope, &slots, version, fetch));
+    let new = request.fetches.into_iter().map(|fetch| park(joined, &scope, &slots, version, fetch));
     match parked.wait(request.restart, new, scope.until()).await {
-        Some(completed) => Ok(respond(member, &scope, version, &completed)),
+        Some(completed) => Ok(respond(joined, &scope, version, &completed)),
         None => {
             let message = format!("a connection can have at most {PARKED_FETCHES_MAX} parked fetches");
             Err(ApiError::new(ErrorCode::InvalidRequest, message))
@@ -104,14 +104,20 @@ pub(super) async fn fetch_any(
     }
 }
 
-fn reader(member: &Arc<Member>, version: u16, fetch: &ParkedFetch) -> Result<PartitionReader, ApiError> {
+fn reader(joined: &Arc<JoinedNode>, version: u16, fetch: &ParkedFetch) -> Result<PartitionReader, ApiError> {
     let id = PartitionId { topic: fetch.topic, index: fetch.partition };
-    Ok(PartitionReader::open(member, id, fetch.offset, fetch.serve_from)?.for_version(version))
+    Ok(PartitionReader::open(joined, id, fetch.offset, fetch.serve_from)?.for_version(version))
 }
 
 /// Parks a fetch until its partition has records, or this node can no longer serve it.
-fn park(member: &Arc<Member>, scope: &FetchScope<'_>, slots: &ClientBudget, version: u16, fetch: ParkedFetch) -> New {
-    let reader = scope.permit(fetch.topic).and_then(|_| reader(member, version, &fetch));
+fn park(
+    joined: &Arc<JoinedNode>,
+    scope: &FetchScope<'_>,
+    slots: &ClientBudget,
+    version: u16,
+    fetch: ParkedFetch,
+) -> New {
+    let reader = scope.permit(fetch.topic).and_then(|_| reader(joined, version, &fetch));
     let reader = reader.and_then(|reader| reader.finish(true).map(|()| reader));
     // If no slot is free, the client falls back to a separate fetch for this partition.
     let (Ok(reader), Some(slot)) = (reader, slots.try_claim(1)) else { return Err(fetch) };
@@ -125,14 +131,19 @@ fn park(member: &Arc<Member>, scope: &FetchScope<'_>, slots: &ClientBudget, vers
 }
 
 /// Builds the response for completed fetches, with as many batches as fit.
-fn respond(member: &Arc<Member>, scope: &FetchScope<'_>, version: u16, completed: &[ParkedFetch]) -> FetchAnyResponse {
+fn respond(
+    joined: &Arc<JoinedNode>,
+    scope: &FetchScope<'_>,
+    version: u16,
+    completed: &[ParkedFetch],
+) -> FetchAnyResponse {
     let mut response = FetchAnyResponse::without_batches(completed.iter().copied());
     let Some(mut batches) = scope.cached_response(RESPONSE_BYTES_MAX) else {
         // The client's next fetches wait for memory.
         return response;
     };
     for (fetch, entry) in zip(completed, &mut response.answers) {
-        let Ok(reader) = reader(member, version, fetch) else { continue };
+        let Ok(reader) = reader(joined, version, fetch) else { continue };
         let high_watermark = reader.visible_end();
         if let Some(size) = batches.add(&reader, fetch.max_bytes as usize) {
             entry.size = size as u32;

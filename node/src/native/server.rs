@@ -138,7 +138,7 @@ impl Server {
     fn authorize(&self, request: &QuorateApiRequest) -> Result<(), ApiError> {
         // A registered node has all users that existed when it registered. Before that, its metadata may contain no
         // users, like that of a cluster without authentication.
-        let state = self.session.member()?.metadata.state();
+        let state = self.session.joined()?.metadata.state();
         let records = match request {
             QuorateApiRequest::ProduceIf { request } | QuorateApiRequest::ProduceIfFirstAttempt { request } => {
                 request.request.batch.len()
@@ -164,15 +164,15 @@ impl Server {
         // The outcome reveals whether the key exists. A check that passes would be audited as a read.
         if self.lacks_read(request.request.topic)? {
             let read = access::Requirement::Topic { id: request.request.topic, named: None, access: TopicAccess::Read };
-            self.session.access.check(&self.session.member()?.metadata.state(), read)?;
+            self.session.access.check(&self.session.joined()?.metadata.state(), read)?;
         }
         let checked = self.check(request.request, None)?;
         // Boxed, to keep the future of all other requests small.
-        Ok(Box::pin(checked.append_if(self.session.member()?, request.last_offset, may_be_retry, deadline)).await?)
+        Ok(Box::pin(checked.append_if(self.session.joined()?, request.last_offset, may_be_retry, deadline)).await?)
     }
 
     fn lacks_read(&self, topic: TopicId) -> Result<bool, ApiError> {
-        let state = self.session.member()?.metadata.state();
+        let state = self.session.joined()?.metadata.state();
         Ok(state.topic(topic).is_some_and(|topic| self.session.access.on_topic(&state, topic) < TopicAccess::Read))
     }
 
@@ -187,7 +187,7 @@ impl Server {
                 with_private_key(append.batch, self.session.access.identity().user().map_or("", Name::as_str));
         }
         let writer = id.map(|id| Writer { id, adds: true });
-        append::check(self.session.member()?, &self.session, append, append::Author::Sdk(self.version), writer, None)
+        append::check(self.session.joined()?, &self.session, append, append::Author::Sdk(self.version), writer, None)
     }
 }
 

@@ -26,7 +26,7 @@ pub(super) async fn coordinate(
             TransactionResponse::Aborted(transactions::abort(session, &id, deadline).await?)
         }
         TransactionOperation::Describe { id } => {
-            let state = session.member()?.metadata.state();
+            let state = session.joined()?.metadata.state();
             if !session.access.sees_transaction(&state, &id) {
                 session.access.check(&state, Requirement::Transaction(&id))?;
             }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_cluster_config::{ClientKey, Verifier};
 use quorate_metadata::{Identity, MetadataState};
-use quorate_node_cluster::{Cluster, Member};
+use quorate_node_cluster::{Cluster, JoinedNode};
 use quorate_raft::WallClock;
 use tokio::time::{sleep, timeout};
 
@@ -38,26 +38,26 @@ pub async fn until_revoked(cluster: &Cluster, access: &Access) -> String {
 
 /// `key` is the key of a certificate that is authenticated by its name.
 async fn until_invalid(cluster: &Cluster, identity: &Identity, key: Option<ClientKey>) -> String {
-    let Some(member) = cluster.member() else { return std::future::pending().await };
+    let Some(joined) = cluster.joined() else { return std::future::pending().await };
     match (identity, key) {
         (Identity::Owner, _) => std::future::pending().await,
-        (Identity::Anonymous, _) => until_login_required(member, DISCONNECT_SPREAD).await,
+        (Identity::Anonymous, _) => until_login_required(joined, DISCONNECT_SPREAD).await,
         (Identity::Certified(user), Some(key)) => tokio::select! {
-            reason = until_credential_invalid(member, identity) => reason,
-            () = until_key_is_known(member, key) => {
+            reason = until_credential_invalid(joined, identity) => reason,
+            () = until_key_is_known(joined, key) => {
                 format!("the name in a certificate of {user} is no longer accepted")
             }
         },
-        (Identity::User(_) | Identity::Certified(_), _) => until_credential_invalid(member, identity).await,
+        (Identity::User(_) | Identity::Certified(_), _) => until_credential_invalid(joined, identity).await,
     }
 }
 
 /// Waits until a key is registered as a token or revoked. The name in its certificate is then no longer valid.
-pub async fn until_key_is_known(member: &Member, key: ClientKey) {
-    let mut applied = member.metadata.applied_end();
+pub async fn until_key_is_known(joined: &JoinedNode, key: ClientKey) {
+    let mut applied = joined.metadata.applied_end();
     loop {
         applied.borrow_and_update();
-        if member.metadata.state().knows_key(&key) {
+        if joined.metadata.state().knows_key(&key) {
             return;
         }
         if applied.changed().await.is_err() {
@@ -67,14 +67,14 @@ pub async fn until_key_is_known(member: &Member, key: ClientKey) {
 }
 
 /// Returns at a random time after unauthenticated clients have lost all permissions.
-async fn until_login_required(member: &Member, leave_max: Duration) -> String {
-    let mut applied = member.metadata.applied_end();
+async fn until_login_required(joined: &JoinedNode, leave_max: Duration) -> String {
+    let mut applied = joined.metadata.applied_end();
     loop {
         applied.borrow_and_update();
-        if !allows_anonymous(&member.metadata.state()) {
+        if !allows_anonymous(&joined.metadata.state()) {
             leave(leave_max).await;
             // They may have been granted permissions again.
-            if !allows_anonymous(&member.metadata.state()) {
+            if !allows_anonymous(&joined.metadata.state()) {
                 return "clients must log in".to_owned();
             }
         }
@@ -89,14 +89,14 @@ pub async fn leave(leave_max: Duration) {
     sleep(leave_max.mul_f64(rand::random())).await;
 }
 
-async fn until_credential_invalid(member: &Member, identity: &Identity) -> String {
+async fn until_credential_invalid(joined: &JoinedNode, identity: &Identity) -> String {
     let presented =
-        proof(&member.metadata.state(), identity).map(|(verifiers, key)| (verifiers.to_vec(), key.copied()));
+        proof(&joined.metadata.state(), identity).map(|(verifiers, key)| (verifiers.to_vec(), key.copied()));
     let presented = presented.as_ref().map(|(verifiers, key)| (verifiers.as_slice(), key.as_ref()));
-    let mut applied = member.metadata.applied_end();
+    let mut applied = joined.metadata.applied_end();
     loop {
         applied.borrow_and_update();
-        let state = member.metadata.state();
+        let state = joined.metadata.state();
         if presented.is_none() || proof(&state, identity) != presented {
             return format!("the login {} was revoked", name(identity));
         }
@@ -105,7 +105,7 @@ async fn until_credential_invalid(member: &Member, identity: &Identity) -> Strin
             _ => None,
         };
         drop(state);
-        if expires_at_ms.is_some_and(|at| at <= member.clock.now_ms()) {
+        if expires_at_ms.is_some_and(|at| at <= joined.clock.now_ms()) {
             return format!("the login {} has expired", name(identity));
         }
         let changed = applied.changed();

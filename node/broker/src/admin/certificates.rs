@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_metadata::{Authority, AuthorityRow, MetadataCommand};
 use quorate_node_cluster::{
-    Member,
+    JoinedNode,
     certificates::{describe, make_authority, make_successor},
 };
 use quorate_protocol::{ApiError, AuthorityChange, AuthorityInfo, CertificateInfo, ErrorCode, Fingerprint};
@@ -15,8 +15,8 @@ use super::execute;
 use crate::access::Access;
 
 /// Describes the cluster's CA.
-pub fn authority(member: &Member) -> Result<AuthorityInfo, ApiError> {
-    let row = row(member)?;
+pub fn authority(joined: &JoinedNode) -> Result<AuthorityInfo, ApiError> {
+    let row = row(joined)?;
     let deleted = "the certificate authority of the cluster was deleted; create a new one with `quorate tls rotate-ca`";
     let authority = row.authority.as_ref().ok_or_else(|| invalid(deleted))?;
     let described = describe(&authority.certificate).ok_or_else(|| invalid("the certificate authority is damaged"))?;
@@ -30,24 +30,24 @@ pub fn authority(member: &Member) -> Result<AuthorityInfo, ApiError> {
 }
 
 /// Describes the certificate that this node presents to clients.
-pub fn certificate(member: &Member) -> Result<CertificateInfo, ApiError> {
-    let Some(described) = member.certificates.described() else {
-        row(member)?;
+pub fn certificate(joined: &JoinedNode) -> Result<CertificateInfo, ApiError> {
+    let Some(described) = joined.certificates.described() else {
+        row(joined)?;
         return Err(ApiError::new(ErrorCode::Unavailable, "the node has no certificate yet; try again"));
     };
     Ok(CertificateInfo {
-        node: member.identity.node,
+        node: joined.identity.node,
         issuer: described.issuer,
         names: described.names,
         valid_until_ms: described.until_ms,
         fingerprint: described.fingerprint,
-        from_files: member.certificates.are_from_files(),
+        from_files: joined.certificates.are_from_files(),
     })
 }
 
 /// Returns the CA from this node's copy of the metadata.
-fn row(member: &Member) -> Result<Arc<AuthorityRow>, ApiError> {
-    let state = member.metadata.state();
+fn row(joined: &JoinedNode) -> Result<Arc<AuthorityRow>, ApiError> {
+    let state = joined.metadata.state();
     if let Some(row) = state.authority() {
         return Ok(row.clone());
     }
@@ -104,21 +104,21 @@ fn decide(present: Option<&Authority>, change: AuthorityChange) -> Result<Decisi
 
 /// Rotates or deletes the CA, or finishes a rotation. Returns the metadata index of the change.
 pub async fn change_authority(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     access: &Access,
     change: AuthorityChange,
     deadline: Instant,
 ) -> Result<u64, ApiError> {
-    let row = row(member)?;
+    let row = row(joined)?;
     let present = row.authority.as_ref();
     let authority = match decide(present, change).map_err(invalid)? {
         // Propose it anyway: if this node lags behind, the metadata state machine rejects the command.
         Decision::Done => present.cloned(),
         Decision::Set(authority) => authority,
         Decision::Make => {
-            let cluster = member.identity.cluster;
+            let cluster = joined.identity.cluster;
             let revision = row.revision + 1;
-            let now_ms = member.clock.now_ms();
+            let now_ms = joined.clock.now_ms();
             let made = match present {
                 Some(present) => make_successor(cluster, revision, now_ms, present),
                 None => make_authority(cluster, revision, now_ms),
@@ -127,7 +127,7 @@ pub async fn change_authority(
         }
     };
     let command = MetadataCommand::SetAuthority { revision: row.revision, authority };
-    Ok(execute(member, access, command, deadline).await?.1)
+    Ok(execute(joined, access, command, deadline).await?.1)
 }
 
 #[cfg(test)]

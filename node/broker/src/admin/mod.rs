@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use quorate_cluster_config::{NodeId, ProducerId, limits};
 use quorate_metadata::{HealingChange, Leaving, MetadataCommand, MetadataRefusal, MetadataReply, MoveRow, MoveStep};
-use quorate_node_cluster::{Member, invite, metadata::audited_command::with_audit_record, set_leaving};
+use quorate_node_cluster::{JoinedNode, invite, metadata::audited_command::with_audit_record, set_leaving};
 use quorate_protocol::{
     AddNodeRequest, ApiError, DeleteTopicRequest, Departure, DrainRequest, ErrorCode, HealingRequest, HealingStatus,
     RemoveNodeRequest,
@@ -29,7 +29,7 @@ pub use topics::{alter_topic, create_topic, topic_alteration, wait_for_level, wa
 
 /// Deletes a topic. Returns the metadata index of the change.
 pub async fn delete_topic(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     access: &Access,
     request: DeleteTopicRequest,
     deadline: Instant,
@@ -42,75 +42,75 @@ pub async fn delete_topic(
         ));
     }
     let command = MetadataCommand::DeleteTopic { topic: request.id, name: request.name };
-    Ok(execute(member, access, command, deadline).await?.1)
+    Ok(execute(joined, access, command, deadline).await?.1)
 }
 
 /// Marks a node as drained, or clears the mark. Returns the metadata index of the change.
 pub async fn drain(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     access: &Access,
     request: DrainRequest,
     deadline: Instant,
 ) -> Result<u64, ApiError> {
     let command = MetadataCommand::SetDrained { node: request.node, drained: request.drained };
-    Ok(execute(member, access, command, deadline).await?.1)
+    Ok(execute(joined, access, command, deadline).await?.1)
 }
 
 /// Pauses or resumes self-healing, and returns its status.
 pub async fn healing(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     access: &Access,
     request: HealingRequest,
     deadline: Instant,
 ) -> Result<HealingStatus, ApiError> {
     let until_ms = match request {
         HealingRequest::Pause(time) => {
-            Some(member.clock.now_ms().saturating_add(i64::try_from(time.as_millis()).unwrap_or(i64::MAX)))
+            Some(joined.clock.now_ms().saturating_add(i64::try_from(time.as_millis()).unwrap_or(i64::MAX)))
         }
         HealingRequest::Resume => None,
-        _ => return member.wait_for_metadata(0).await.map(|()| member.healing_status()),
+        _ => return joined.wait_for_metadata(0).await.map(|()| joined.healing_status()),
     };
-    member.metadata.state().allows_healing().map_err(|not_yet| errors::below_level(&not_yet))?;
-    let (_, index) = execute(member, access, MetadataCommand::Heal(HealingChange::Pause(until_ms)), deadline).await?;
-    member.metadata.wait_applied(index, limits::METADATA_WAIT_MAX).await;
-    Ok(member.healing_status())
+    joined.metadata.state().allows_healing().map_err(|not_yet| errors::below_level(&not_yet))?;
+    let (_, index) = execute(joined, access, MetadataCommand::Heal(HealingChange::Pause(until_ms)), deadline).await?;
+    joined.metadata.wait_applied(index, limits::METADATA_WAIT_MAX).await;
+    Ok(joined.healing_status())
 }
 
 /// Starts to balance replicas across the nodes, including those of pinned partitions. Returns the metadata index of
 /// the change.
-pub async fn rebalance(member: &Arc<Member>, access: &Access, deadline: Instant) -> Result<u64, ApiError> {
-    if member.metadata.state().allows_pins().is_ok() {
-        execute(member, access, MetadataCommand::ReleasePins, deadline).await?;
+pub async fn rebalance(joined: &Arc<JoinedNode>, access: &Access, deadline: Instant) -> Result<u64, ApiError> {
+    if joined.metadata.state().allows_pins().is_ok() {
+        execute(joined, access, MetadataCommand::ReleasePins, deadline).await?;
     }
-    Ok(execute(member, access, MetadataCommand::SetEvening { evening: true }, deadline).await?.1)
+    Ok(execute(joined, access, MetadataCommand::SetEvening { evening: true }, deadline).await?.1)
 }
 
 /// Cancels the reassignments that only balance replicas, and returns their number. Required reassignments would
 /// immediately be planned again.
-pub async fn cancel_moves(member: &Arc<Member>, access: &Access, deadline: Instant) -> Result<u32, ApiError> {
-    execute(member, access, MetadataCommand::SetEvening { evening: false }, deadline).await?;
-    let state = member.metadata.state();
+pub async fn cancel_moves(joined: &Arc<JoinedNode>, access: &Access, deadline: Instant) -> Result<u32, ApiError> {
+    execute(joined, access, MetadataCommand::SetEvening { evening: false }, deadline).await?;
+    let state = joined.metadata.state();
     let stays = |node: NodeId| {
         state.node(node).is_some_and(|row| row.leaving.is_none()) && !state.healing().rebuilds.contains_key(&node)
     };
     // The replacement of a replica on the same node is required.
     let is_balancing =
         |row: &&MoveRow| row.add.zip(row.drop).is_some_and(|(add, drop)| stays(drop.node) && add.node != drop.node);
-    cancel(member, state.moves().filter(is_balancing).filter(|row| state.pin_of(row.partition).is_none()), deadline)
+    cancel(joined, state.moves().filter(is_balancing).filter(|row| state.pin_of(row.partition).is_none()), deadline)
         .await
 }
 
 /// Cancels reassignments, and returns the number of accepted cancellations. A reassignment continues anyway if its new
 /// replica is already a voter.
 async fn cancel(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     moves: impl Iterator<Item = &MoveRow>,
     deadline: Instant,
 ) -> Result<u32, ApiError> {
     let mut cancelled = 0;
     for row in moves.filter(|row| row.step != MoveStep::TakingBack) {
         let command = MetadataCommand::CancelMove { partition: row.partition };
-        let executed = member.execute(&command, deadline).await;
+        let executed = joined.execute(&command, deadline).await;
         match executed.map_err(|error| errors::of_execution(&error))?.0 {
             MetadataReply::MoveAdvanced { .. } => cancelled += 1,
             // The reassignment has finished in the meantime.
@@ -123,7 +123,7 @@ async fn cancel(
 
 /// Invites the node at a peer address to join the cluster. Returns its id.
 pub async fn add_node(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     access: &Access,
     request: AddNodeRequest,
     deadline: Instant,
@@ -131,28 +131,28 @@ pub async fn add_node(
     // The join has its own audit record. This one identifies the client that requested it.
     let resource = format!("node:{}", request.peer_address);
     let audit = PendingAudit::new(|outcome| access.audit().record(access.event("node.add", resource, outcome)));
-    let invited = tokio::time::timeout_at(deadline, invite(member, &request.peer_address)).await;
+    let invited = tokio::time::timeout_at(deadline, invite(joined, &request.peer_address)).await;
     let late = |_| ApiError::new(ErrorCode::Timeout, "the node did not join in time; it may still do so");
     let invited = invited.map_err(late).and_then(|node| node.map_err(|error| errors::of_invitation(&error)));
     audit.finish(access::outcome(&invited));
     let node = invited?;
     // The client's next request may come to this node, and must see the change.
-    let mut applied = member.metadata.applied_end();
-    let known = async { while member.metadata.state().node(node).is_none() && applied.changed().await.is_ok() {} };
+    let mut applied = joined.metadata.applied_end();
+    let known = async { while joined.metadata.state().node(node).is_none() && applied.changed().await.is_ok() {} };
     drop(tokio::time::timeout(limits::METADATA_WAIT_MAX, known).await);
     Ok(node)
 }
 
 /// Starts or cancels the removal of a node. Returns the metadata index of the change.
 pub async fn remove_node(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     access: &Access,
     request: RemoveNodeRequest,
     deadline: Instant,
 ) -> Result<u64, ApiError> {
     let RemoveNodeRequest { node, departure } = request;
-    let up = node == member.identity.node || member.peer_statuses.is_up(node);
-    let known = member.metadata.state().node(node).is_some();
+    let up = node == joined.identity.node || joined.peer_statuses.is_up(node);
+    let known = joined.metadata.state().node(node).is_some();
     let failed = |error| access.audit_failure("node.remove", format!("node:{node}"), error);
     let leaving = match departure {
         Some(Departure::Serving) if known && !up => {
@@ -173,20 +173,20 @@ pub async fn remove_node(
         Some(Departure::Dead) => Some(Leaving::Dead),
         None => None,
     };
-    let command = with_audit_record(member, access.audit_identity(), MetadataCommand::SetLeaving { node, leaving });
-    let left = set_leaving(member, &command, deadline).await;
-    let index = into_response(member, left).await.map_err(failed)?.1;
+    let command = with_audit_record(joined, access.audit_identity(), MetadataCommand::SetLeaving { node, leaving });
+    let left = set_leaving(joined, &command, deadline).await;
+    let index = into_response(joined, left).await.map_err(failed)?.1;
     if leaving.is_none() {
-        let state = member.metadata.state();
+        let state = joined.metadata.state();
         let leaves_node =
             |row: &&MoveRow| row.add.zip(row.drop).is_some_and(|(add, drop)| drop.node == node && add.node != node);
         let away = state.moves().filter(leaves_node);
-        cancel(member, away, deadline).await?;
+        cancel(joined, away, deadline).await?;
     }
     Ok(index)
 }
 
 /// Allocates a producer id that is unique in the cluster.
-pub async fn allocate_producer_id(member: &Arc<Member>, deadline: Instant) -> Result<ProducerId, ApiError> {
-    member.allocate_producer_id(deadline).await.map_err(|error| errors::of_execution(&error))
+pub async fn allocate_producer_id(joined: &Arc<JoinedNode>, deadline: Instant) -> Result<ProducerId, ApiError> {
+    joined.allocate_producer_id(deadline).await.map_err(|error| errors::of_execution(&error))
 }

@@ -7,7 +7,7 @@ use std::{
 
 use quorate_cluster_config::PartitionId;
 use quorate_metadata::{MetadataCommand, Targets, TopicRow};
-use quorate_node_cluster::{Election, Member};
+use quorate_node_cluster::{Election, JoinedNode};
 use quorate_protocol::{ApiError, ErrorCode};
 use tokio::time::Instant;
 
@@ -16,29 +16,29 @@ use crate::access::Access;
 
 /// Assigns partitions of a topic to named nodes, or cancels their reassignments. The replicas move in the background.
 pub async fn reassign(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     access: &Access,
     topic: &TopicRow,
     targets: Targets,
     deadline: Instant,
 ) -> Result<(), ApiError> {
-    member.metadata.state().allows_pins().map_err(|error| ApiError::new(ErrorCode::NotUpgraded, error.to_string()))?;
+    joined.metadata.state().allows_pins().map_err(|error| ApiError::new(ErrorCode::NotUpgraded, error.to_string()))?;
     let command = MetadataCommand::Reassign { topic: topic.id, name: topic.name.clone(), targets };
-    execute(member, access, command, deadline).await.map(drop)
+    execute(joined, access, command, deadline).await.map(drop)
 }
 
 /// Transfers the leadership of partitions to their preferred leaders, and records the transfers in the audit log.
 pub async fn elect_preferred_leaders(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     access: &Access,
     partitions: &BTreeSet<PartitionId>,
     deadline: Instant,
 ) -> BTreeMap<PartitionId, Election> {
-    let elections = member.elect_preferred_leaders(partitions, deadline).await;
+    let elections = joined.elect_preferred_leaders(partitions, deadline).await;
     let elected = elections.iter().filter_map(|(partition, election)| match election {
         Election::Elected(node) => Some((*partition, *node)),
         _ => None,
     });
-    access.audit_elections(&member.metadata.state(), &elected.collect::<Vec<_>>());
+    access.audit_elections(&joined.metadata.state(), &elected.collect::<Vec<_>>());
     elections
 }

@@ -9,7 +9,7 @@ use quorate_metadata::{
     ChangeUsers, Credential, Identity, Invitation, MetadataCommand, MetadataState, NoKafkaBatches, PeerSecurity,
     Rights, UserChange, UserRow,
 };
-use quorate_node_cluster::{Member, peer_keys::tls_migration::obstacles};
+use quorate_node_cluster::{JoinedNode, peer_keys::tls_migration::obstacles};
 use quorate_protocol::{
     ApiError, CredentialInfo, ErrorCode, Fingerprint, OwnRights, PeersInfo, PeersState, SecurityInfo, SecurityRequest,
     SecurityResponse, UserInfo,
@@ -28,7 +28,7 @@ use crate::{
 
 /// Handles a security request. The caller must have authorized it.
 pub async fn handle(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &ClientSession,
     request: SecurityRequest,
     deadline: Instant,
@@ -36,13 +36,13 @@ pub async fn handle(
     // A Kafka client may have reauthenticated since its session began.
     let access = &*session.access;
     let caller = &Caller { who: session.access.identity(), ..session.caller.clone() };
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let change = match request {
         SecurityRequest::Users => return Ok(SecurityResponse::Users(users(&state))),
         SecurityRequest::Check { user, token, wanted } => {
             return Ok(SecurityResponse::Allowed(rights(&state, user, token)?.hold(&wanted)));
         }
-        SecurityRequest::InviteNode { verifier } => return invite_node(member, access, verifier, deadline).await,
+        SecurityRequest::InviteNode { verifier } => return invite_node(joined, access, verifier, deadline).await,
         SecurityRequest::Status => return Ok(SecurityResponse::Status(status(&state, caller))),
         SecurityRequest::OwnRights => {
             let rights = state.rights(&caller.who).map(Rights::all);
@@ -55,21 +55,21 @@ pub async fn handle(
         }
         SecurityRequest::AnonymousClients => {
             return Ok(SecurityResponse::AnonymousClients(
-                quotas::all_anonymous_clients(member, &session.broker.usage).await,
+                quotas::all_anonymous_clients(joined, &session.broker.usage).await,
             ));
         }
         SecurityRequest::CreateUser { user, grants, password } => {
             let password =
-                password.map(|verifiers| credential(member, password_name()?, verifiers, None)).transpose()?;
+                password.map(|verifiers| credential(joined, password_name()?, verifiers, None)).transpose()?;
             UserChange::Create { user, grants, password }
         }
         SecurityRequest::DeleteUser { user } => UserChange::Delete { user },
         SecurityRequest::SetCredential { login, verifiers, lifetime, only, replace } => {
-            let credential = credential(member, login.credential, verifiers, lifetime)?;
+            let credential = credential(joined, login.credential, verifiers, lifetime)?;
             UserChange::SetCredential { user: login.user, credential: Credential { only, ..credential }, replace }
         }
         SecurityRequest::SetCertificate { login, key, lifetime, only } => {
-            let credential = credential(member, login.credential, Vec::new(), lifetime)?;
+            let credential = credential(joined, login.credential, Vec::new(), lifetime)?;
             UserChange::SetCertificate { user: login.user, credential: Credential { only, ..credential }, key }
         }
         SecurityRequest::ClientKeys => {
@@ -83,46 +83,46 @@ pub async fn handle(
         SecurityRequest::Open => UserChange::Open,
         SecurityRequest::SetQuota { of, numbers } => UserChange::SetQuota { of, numbers },
         SecurityRequest::SetOwnPassword { verifiers } => {
-            UserChange::SetOwnPassword { verifiers, created_at_ms: member.clock.now_ms() }
+            UserChange::SetOwnPassword { verifiers, created_at_ms: joined.clock.now_ms() }
         }
-        SecurityRequest::Peers => return Ok(SecurityResponse::Peers(peers(member).await)),
-        SecurityRequest::SecurePeers => return set_peers(member, access, PeerSecurity::Moving, deadline).await,
-        SecurityRequest::OpenPeers => return set_peers(member, access, PeerSecurity::Open, deadline).await,
+        SecurityRequest::Peers => return Ok(SecurityResponse::Peers(peers(joined).await)),
+        SecurityRequest::SecurePeers => return set_peers(joined, access, PeerSecurity::Moving, deadline).await,
+        SecurityRequest::OpenPeers => return set_peers(joined, access, PeerSecurity::Open, deadline).await,
     };
-    until_supported(member, deadline, |state| state.check_users_understood(&change)).await?;
+    until_supported(joined, deadline, |state| state.check_users_understood(&change)).await?;
     let checked = check_channel(caller, &change);
     let command = MetadataCommand::ChangeUsers(ChangeUsers { by: caller.who.clone(), change });
-    checked.map_err(|error| audit_failure(member, access, &command, error))?;
-    let (_, metadata_index) = execute(member, access, command, deadline).await?;
+    checked.map_err(|error| audit_failure(joined, access, &command, error))?;
+    let (_, metadata_index) = execute(joined, access, command, deadline).await?;
     Ok(SecurityResponse::Changed { metadata_index })
 }
 
 /// Stores an invitation, which is valid for an hour.
 async fn invite_node(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     access: &Access,
     verifier: InvitationVerifier,
     deadline: Instant,
 ) -> Result<SecurityResponse, ApiError> {
-    until_supported(member, deadline, MetadataState::check_invitations_understood).await?;
-    let now_ms = member.clock.now_ms();
+    until_supported(joined, deadline, MetadataState::check_invitations_understood).await?;
+    let now_ms = joined.clock.now_ms();
     let lifetime_ms = i64::try_from(INVITATION_LIFETIME.as_millis()).unwrap_or(i64::MAX);
     let invitation = Invitation { verifier, expires_at_ms: now_ms.saturating_add(lifetime_ms), used_by: None };
-    let (_, metadata_index) = execute(member, access, MetadataCommand::Invite { invitation, now_ms }, deadline).await?;
+    let (_, metadata_index) = execute(joined, access, MetadataCommand::Invite { invitation, now_ms }, deadline).await?;
     Ok(SecurityResponse::Changed { metadata_index })
 }
 
 /// Waits until the cluster supports a change. A new cluster does so only shortly after it starts, and users may send
 /// commands immediately.
 async fn until_supported(
-    member: &Member,
+    joined: &JoinedNode,
     deadline: Instant,
     check: impl Fn(&MetadataState) -> Result<(), NoKafkaBatches>,
 ) -> Result<(), ApiError> {
-    let mut applied = member.metadata.applied_end();
+    let mut applied = joined.metadata.applied_end();
     loop {
         applied.borrow_and_update();
-        let Err(unsupported) = check(&member.metadata.state()) else { return Ok(()) };
+        let Err(unsupported) = check(&joined.metadata.state()) else { return Ok(()) };
         let is_imminent = unsupported.older.is_empty();
         if !is_imminent || !matches!(timeout_at(deadline, applied.changed()).await, Ok(Ok(()))) {
             return Err(invalid(unsupported.to_string()));
@@ -131,27 +131,27 @@ async fn until_supported(
 }
 
 async fn set_peers(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     access: &Access,
     security: PeerSecurity,
     deadline: Instant,
 ) -> Result<SecurityResponse, ApiError> {
-    until_supported(member, deadline, MetadataState::allows_node_keys).await?;
+    until_supported(joined, deadline, MetadataState::allows_node_keys).await?;
     let command = MetadataCommand::SetPeerSecurity { revision: None, security };
-    let (_, metadata_index) = execute(member, access, command, deadline).await?;
+    let (_, metadata_index) = execute(joined, access, command, deadline).await?;
     Ok(SecurityResponse::Changed { metadata_index })
 }
 
-async fn peers(member: &Arc<Member>) -> PeersInfo {
-    let row = member.metadata.state().peers().clone();
+async fn peers(joined: &Arc<JoinedNode>) -> PeersInfo {
+    let row = joined.metadata.state().peers().clone();
     let state = match row.security {
         Some(PeerSecurity::Moving) => PeersState::Moving,
         Some(PeerSecurity::Sealed) => PeersState::Sealed,
         Some(PeerSecurity::Open) => PeersState::Open,
-        None if member.keyring().trusted().is_sealed() => PeersState::Sealed,
+        None if joined.keyring().trusted().is_sealed() => PeersState::Sealed,
         None => PeersState::Open,
     };
-    let waits_for = if state == PeersState::Moving { obstacles(member).await } else { Vec::new() };
+    let waits_for = if state == PeersState::Moving { obstacles(joined).await } else { Vec::new() };
     let keys = row.keys.iter().map(|(node, key)| (*node, Fingerprint::from_bytes(key.0)));
     PeersInfo { state, waits_for, keys: keys.collect() }
 }
@@ -180,12 +180,12 @@ fn password_name() -> Result<Name, ApiError> {
 }
 
 fn credential(
-    member: &Member,
+    joined: &JoinedNode,
     name: Name,
     verifiers: Vec<Verifier>,
     lifetime: Option<Duration>,
 ) -> Result<Credential, ApiError> {
-    let created_at_ms = member.clock.now_ms();
+    let created_at_ms = joined.clock.now_ms();
     let expires = |lifetime: Duration| i64::try_from(lifetime.as_millis()).ok()?.checked_add(created_at_ms);
     let expires_at_ms = match lifetime {
         Some(lifetime) => Some(expires(lifetime).ok_or_else(|| {

@@ -7,7 +7,7 @@ use quorate_cluster_config::{
     topic_options::{PROTECTED, RETENTION_MS},
 };
 use quorate_metadata::{MetadataCommand, MetadataReply, MetadataState, TopicAlteration};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{
     AlterTopicRequest, ApiError, CreateTopicRequest, ErrorCode, TopicInfo, TopicSelector, TopicsRequest, WithOptions,
 };
@@ -25,10 +25,10 @@ fn invalid(error: impl ToString) -> ApiError {
 
 /// Waits briefly while the cluster is about to reach the level that a request needs. A new cluster does so only shortly
 /// after it starts, and users may send requests immediately.
-pub async fn wait_for_level(member: &Member, is_early: impl Fn(&MetadataState) -> bool) {
-    let is_early = || is_early(&member.metadata.state());
+pub async fn wait_for_level(joined: &JoinedNode, is_early: impl Fn(&MetadataState) -> bool) {
+    let is_early = || is_early(&joined.metadata.state());
     if is_early() {
-        let mut applied = member.metadata.applied_end();
+        let mut applied = joined.metadata.applied_end();
         drop(
             timeout(limits::METADATA_WAIT_MAX, async { while is_early() && applied.changed().await.is_ok() {} }).await,
         );
@@ -36,21 +36,21 @@ pub async fn wait_for_level(member: &Member, is_early: impl Fn(&MetadataState) -
 }
 
 /// Waits for the level at which the cluster can store `options`, as [`wait_for_level`] does.
-pub async fn wait_for_options(member: &Member, options: &TopicOptionChanges) {
-    wait_for_level(member, |state| !options.is_empty() && state.awaits_topic_options()).await;
+pub async fn wait_for_options(joined: &JoinedNode, options: &TopicOptionChanges) {
+    wait_for_level(joined, |state| !options.is_empty() && state.awaits_topic_options()).await;
 }
 
 /// Waits for a level that is about to be reached, if the replicas of a new topic can be placed in several ways. Lower levels
 /// place them less well, and a rebalance does not correct that.
-pub async fn wait_for_placement(member: &Member, replication_factor: u32) {
+pub async fn wait_for_placement(joined: &JoinedNode, replication_factor: u32) {
     let has_choice = |state: &MetadataState| state.nodes().count() > replication_factor as usize;
-    wait_for_level(member, |state| replication_factor > 1 && state.level_within_reach().is_some() && has_choice(state))
+    wait_for_level(joined, |state| replication_factor > 1 && state.level_within_reach().is_some() && has_choice(state))
         .await;
 }
 
 /// Creates a topic and returns its description.
 pub async fn create_topic(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     access: &Access,
     WithOptions { topic, options }: WithOptions<CreateTopicRequest>,
     deadline: Instant,
@@ -60,47 +60,47 @@ pub async fn create_topic(
     if topic.name.is_system() {
         return Err(failed(errors::system_topic(&topic.name)));
     }
-    wait_for_options(member, &options).await;
-    wait_for_placement(member, topic.config.replication_factor).await;
-    let live = member.nodes_for_new_partitions().await;
-    let command = member
+    wait_for_options(joined, &options).await;
+    wait_for_placement(joined, topic.config.replication_factor).await;
+    let live = joined.nodes_for_new_partitions().await;
+    let command = joined
         .metadata
         .state()
         .topic_creation(topic.name, topic.config, &options, live)
         .map_err(invalid)
         .map_err(failed)?;
-    let (reply, min_metadata_index) = execute(member, access, command, deadline).await?;
+    let (reply, min_metadata_index) = execute(joined, access, command, deadline).await?;
     let MetadataReply::TopicCreated { topic } = reply else {
         return Err(ApiError::new(ErrorCode::Unavailable, format!("unexpected reply {reply:?}")));
     };
     let request = TopicsRequest { selector: TopicSelector::Id(topic), min_metadata_index };
-    let mut response = member.topics(&request, |_, _| true).await?;
+    let mut response = joined.topics(&request, |_, _| true).await?;
     response.topics.pop().ok_or_else(|| ApiError::new(ErrorCode::TopicDeleted, "the topic was deleted concurrently"))
 }
 
 /// Changes the partition count, replication factor, retention or options of a topic. Returns the metadata index of the
 /// change.
 pub async fn alter_topic(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     access: &Access,
     request: WithOptions<AlterTopicRequest>,
     deadline: Instant,
 ) -> Result<u64, ApiError> {
     let resource = format!("topic:{}", request.topic.name);
-    let command = topic_alteration(member, access, request, member.nodes_for_new_partitions().await).await;
+    let command = topic_alteration(joined, access, request, joined.nodes_for_new_partitions().await).await;
     let command = command.map_err(|error| access.audit_failure("topic.alter", resource, error))?;
-    Ok(execute(member, access, command, deadline).await?.1)
+    Ok(execute(joined, access, command, deadline).await?.1)
 }
 
 /// Checks a request to alter a topic, and returns its command. New partitions prefer leaders among `live`.
 pub async fn topic_alteration(
-    member: &Member,
+    joined: &JoinedNode,
     access: &Access,
     WithOptions { topic, mut options }: WithOptions<AlterTopicRequest>,
     live: Vec<NodeId>,
 ) -> Result<MetadataCommand, ApiError> {
-    wait_for_options(member, &options).await;
-    let state = member.metadata.state();
+    wait_for_options(joined, &options).await;
+    let state = joined.metadata.state();
     let AlterTopicRequest { id, name, partitions, replication_factor, retention_time, retention_bytes } = topic;
     let mut alteration = TopicAlteration { partitions, replication_factor, retention_time, retention_bytes };
     let lifts_protection = |(option, value): (&str, Option<&str>)| {
@@ -129,7 +129,7 @@ pub async fn topic_alteration(
     let mut after = state.topic_options(id).clone();
     let mut config = state.topic(id).map(|row| row.config.clone()).unwrap_or_default();
     let is_valid = options.checked().is_ok_and(|changes| after.apply(&changes, &mut config).is_ok());
-    if is_valid && after.is_tiered() && !state.topic_options(id).is_tiered() && archive::has_runs(member, id).await {
+    if is_valid && after.is_tiered() && !state.topic_options(id).is_tiered() && archive::has_runs(joined, id).await {
         return Err(invalid(format!(
             "topic {name} has compacted records, which cannot be tiered; trim them or let them expire first, or copy the topic"
         )));

@@ -4,7 +4,7 @@ use std::{ops::RangeInclusive, sync::Arc, time::Duration};
 
 use quorate_archive::Report;
 use quorate_metadata::{ArchiveSchedule, BackupChange, MetadataCommand, RestoreRow};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{ApiError, ArchivePoint, ArchiveRequest, ArchiveStatus, ArchiveVerification, ErrorCode};
 use quorate_raft::WallClock;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -37,16 +37,16 @@ pub fn verification(report: &Report, is_done: bool) -> ArchiveVerification {
 }
 
 /// Returns the end of a grace period, if points would expire at once because the keep time is shortened or sweeps resume.
-async fn grace_period(member: &Member, keep: Duration) -> Result<Option<i64>, String> {
-    let state = member.metadata.state();
-    let now_ms = member.clock.now_ms();
+async fn grace_period(joined: &JoinedNode, keep: Duration) -> Result<Option<i64>, String> {
+    let state = joined.metadata.state();
+    let now_ms = joined.clock.now_ms();
     let before = match state.archive().schedule {
         Some(schedule) => Some(schedule).filter(|schedule| schedule.keep > keep),
         None => state.archive().former_schedule,
     };
     let Some(before) = before.filter(|_| state.tracks_backup().is_ok()) else { return Ok(None) };
     let is_expired = |time_ms| time_ms < now_ms - keep.as_millis() as i64;
-    let expired = own_archive(member)?.newest(is_expired, |_| true).await.map_err(text)?;
+    let expired = own_archive(joined)?.newest(is_expired, |_| true).await.map_err(text)?;
     Ok(expired.map(|_| now_ms + before.keep.min(DAY).as_millis() as i64))
 }
 
@@ -54,12 +54,12 @@ impl ArchiveService {
     /// Serves a client's request, and returns the status afterward.
     pub async fn administer(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         access: &Access,
         request: ArchiveRequest,
         deadline: Instant,
     ) -> Result<ArchiveStatus, ApiError> {
-        member.metadata.state().allows_archive().map_err(|not_yet| errors::below_level(&not_yet))?;
+        joined.metadata.state().allows_archive().map_err(|not_yet| errors::below_level(&not_yet))?;
         let action = match request {
             ArchiveRequest::Status => None,
             ArchiveRequest::Enable { interval, keep } => {
@@ -68,22 +68,22 @@ impl ArchiveService {
                         "the interval must be between 1s and 1day, and the keep time between 10s and 10years",
                     ));
                 }
-                let created = timeout_at(deadline, self.create(member))
+                let created = timeout_at(deadline, self.create(joined))
                     .await
                     .unwrap_or_else(|_| Err("the archive did not respond in time".to_owned()));
                 let failed = |why| access.audit_failure("archive.enable", "cluster".to_owned(), invalid(why));
                 let schedule = Some(ArchiveSchedule { interval, keep });
                 let is_empty = created.map_err(failed)?;
-                if let Some(until_ms) = grace_period(member, keep).await.map_err(invalid)? {
-                    execute(member, access, MetadataCommand::Backup(BackupChange::PauseExpiry(until_ms)), deadline)
+                if let Some(until_ms) = grace_period(joined, keep).await.map_err(invalid)? {
+                    execute(joined, access, MetadataCommand::Backup(BackupChange::PauseExpiry(until_ms)), deadline)
                         .await?;
                 }
-                execute(member, access, MetadataCommand::SetArchive { schedule, is_empty }, deadline)
+                execute(joined, access, MetadataCommand::SetArchive { schedule, is_empty }, deadline)
                     .await
                     .map(|_| None)?
             }
             ArchiveRequest::Disable => {
-                execute(member, access, MetadataCommand::SetArchive { schedule: None, is_empty: false }, deadline)
+                execute(joined, access, MetadataCommand::SetArchive { schedule: None, is_empty: false }, deadline)
                     .await
                     .map(|_| None)?
             }
@@ -98,23 +98,23 @@ impl ArchiveService {
             _ => return Err(invalid("the node does not support this request about the archive")),
         };
         if action.is_some() || request == ArchiveRequest::Repair {
-            refresh(member).await?;
+            refresh(joined).await?;
         }
         if matches!(request, ArchiveRequest::Now | ArchiveRequest::Repair) {
-            member
+            joined
                 .metadata
                 .state()
                 .archive()
                 .schedule
                 .ok_or_else(|| invalid("the archive is disabled; run `quorate archive enable`"))?;
         } else if action.is_some() {
-            own_archive(member).map_err(invalid)?;
-            if !member.metadata.state().archived_clusters(member.identity.cluster).contains(&member.identity.cluster) {
+            own_archive(joined).map_err(invalid)?;
+            if !joined.metadata.state().archived_clusters(joined.identity.cluster).contains(&joined.identity.cluster) {
                 return Err(invalid("the restored cluster has no backup yet; run `quorate archive enable`"));
             }
         }
         if request == ArchiveRequest::Repair {
-            execute(member, access, MetadataCommand::RepairArchive, deadline).await?;
+            execute(joined, access, MetadataCommand::RepairArchive, deadline).await?;
         }
         let audit = action.map(|action| {
             PendingAudit::new(move |outcome| access.audit().record(access.event(action, "cluster".to_owned(), outcome)))
@@ -123,7 +123,7 @@ impl ArchiveService {
         let is_committed =
             matches!(request, ArchiveRequest::Enable { .. } | ArchiveRequest::Disable | ArchiveRequest::Repair);
         let status = self
-            .ask_leader(member, request, if is_committed { deadline } else { Instant::now() })
+            .ask_leader(joined, request, if is_committed { deadline } else { Instant::now() })
             .await
             .map_err(|why: String| ApiError::new(ErrorCode::NotReady, format!("{why}; try again")));
         if let Some(audit) = audit {
@@ -135,13 +135,13 @@ impl ArchiveService {
     /// Sends a request to the metadata leader, and repeats it after failures until `retry_until`.
     pub(super) async fn ask_leader(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         request: ArchiveRequest,
         retry_until: Instant,
     ) -> Result<ArchiveStatus, String> {
         loop {
-            let response = match member.metadata.raft().status().leader_node {
-                Some(leader) => self.ask(member, leader, Request::Client(request.clone()), CALL_TIMEOUT).await,
+            let response = match joined.metadata.raft().status().leader_node {
+                Some(leader) => self.ask(joined, leader, Request::Client(request.clone()), CALL_TIMEOUT).await,
                 None => Err("the metadata group has no leader".to_owned()),
             };
             match response {
@@ -154,14 +154,14 @@ impl ArchiveService {
     }
 
     /// Creates the archive, and checks that all nodes see it. Returns true if it has no point.
-    async fn create(self: &Arc<Self>, member: &Arc<Member>) -> Result<bool, String> {
-        let archive = own_archive(member)?;
+    async fn create(self: &Arc<Self>, joined: &Arc<JoinedNode>) -> Result<bool, String> {
+        let archive = own_archive(joined)?;
         let token = rand::random();
         archive.create(token).await.map_err(text)?;
         let nodes: Vec<_> =
-            member.metadata.state().nodes().filter(|node| node.leaving.is_none()).map(|node| node.id).collect();
+            joined.metadata.state().nodes().filter(|node| node.leaving.is_none()).map(|node| node.id).collect();
         for node in nodes {
-            let checked = self.ask(member, node, Request::CheckMarker(token), MARKER_TIMEOUT).await;
+            let checked = self.ask(joined, node, Request::CheckMarker(token), MARKER_TIMEOUT).await;
             checked.map_err(|why| {
                 format!("{why}; all nodes must be up, and reach the same objects through archive.url")
             })?;
@@ -171,11 +171,11 @@ impl ArchiveService {
 
     pub(super) fn serve_as_leader(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         request: ArchiveRequest,
     ) -> Result<ArchiveStatus, String> {
-        let term = led_term(member).ok_or("the metadata leader has changed")?;
-        let state = member.metadata.state();
+        let term = led_term(joined).ok_or("the metadata leader has changed")?;
+        let state = joined.metadata.state();
         let mut progress = self.progress.lock();
         let progress = progress.enter(term);
         match request {
@@ -183,14 +183,14 @@ impl ArchiveService {
                 self.round_requested.notify_one();
                 if state.tracks_backup().is_ok() {
                     let service = self.clone();
-                    let member = member.clone();
+                    let joined = joined.clone();
                     let hurry = Request::Hurry(progress.round);
-                    tokio::spawn(async move { service.ask_all(&member, &member.reachable_nodes(), hurry).await });
+                    tokio::spawn(async move { service.ask_all(&joined, &joined.reachable_nodes(), hurry).await });
                 }
             }
             ArchiveRequest::Verify { expected } if progress.verification.as_ref().is_none_or(|last| last.is_done) => {
                 let service = self.clone();
-                let archive = own_archive(member)?;
+                let archive = own_archive(joined)?;
                 progress.verification = Some(ArchiveVerification::default());
                 tokio::spawn(async move {
                     let _turn = service.sweeping.lock().await;
@@ -216,7 +216,7 @@ impl ArchiveService {
         let restore = |row: &Arc<RestoreRow>| {
             Some((
                 state.topic(row.topic)?.name.clone(),
-                available_partitions(member, row) as u32,
+                available_partitions(joined, row) as u32,
                 row.replicas.len() as u32,
             ))
         };
@@ -224,13 +224,13 @@ impl ArchiveService {
             .map(|schedule| schedule.map(|of| (of.interval, of.keep)));
         // Without a point of its own, a restored cluster does not know which tiered partitions have copied their chunks.
         let inheriting_partitions = match &progress.point {
-            None if member.config.archive.restore_from.is_some() => {
+            None if joined.config.archive.restore_from.is_some() => {
                 state.tiered_topics().map(|topic| topic.config.partitions).sum()
             }
             _ => progress.inheriting_partitions,
         };
         Ok(ArchiveStatus {
-            location: own_archive(member).ok().map(|archive| archive.url()),
+            location: own_archive(joined).ok().map(|archive| archive.url()),
             schedule,
             point: progress.point.clone().map(|(point, since)| ArchivePoint { age: since.elapsed(), ..point }),
             next_round: progress.round + 1,

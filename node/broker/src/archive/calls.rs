@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures::future::{BoxFuture, join, join_all};
 use quorate_archive::Track;
 use quorate_cluster_config::{GroupId, NodeId, PartitionId, PartitionIndex, TopicId, TopicName};
-use quorate_node_cluster::{Member, peers::PeerFailure};
+use quorate_node_cluster::{JoinedNode, peers::PeerFailure};
 use quorate_protocol::{ArchiveRequest, ArchiveStatus, RestoredOffsets, decode, encode};
 use quorate_raft::{Cut, PartitionReplica};
 use serde::{Deserialize, Serialize};
@@ -77,38 +77,38 @@ pub(super) enum Response {
     Downloads(u64, u64),
 }
 
-fn has_runs_here(member: &Member, topic: TopicId) -> bool {
-    let count = member.metadata.state().topic(topic).map_or(0, |row| row.config.partitions);
-    (0..count).any(|index| find(member, PartitionId { topic, index }).is_ok_and(|replica| replica.has_runs()))
+fn has_runs_here(joined: &JoinedNode, topic: TopicId) -> bool {
+    let count = joined.metadata.state().topic(topic).map_or(0, |row| row.config.partitions);
+    (0..count).any(|index| find(joined, PartitionId { topic, index }).is_ok_and(|replica| replica.has_runs()))
 }
 
 /// Returns true if a reachable replica of the topic reads records from compacted runs.
-pub(crate) async fn has_runs(member: &Member, topic: TopicId) -> bool {
-    let mut others = member.reachable_nodes();
-    others.retain(|node| *node != member.identity.node && member.metadata.state().tracks_backup().is_ok());
-    let wait = member.delays.extended(CALL_TIMEOUT);
-    let checks = others.into_iter().map(|node| ask_peer(member, node, Request::CheckNoRuns(topic), wait));
-    has_runs_here(member, topic) || join_all(checks).await.iter().flatten().any(Result::is_err)
+pub(crate) async fn has_runs(joined: &JoinedNode, topic: TopicId) -> bool {
+    let mut others = joined.reachable_nodes();
+    others.retain(|node| *node != joined.identity.node && joined.metadata.state().tracks_backup().is_ok());
+    let wait = joined.delays.extended(CALL_TIMEOUT);
+    let checks = others.into_iter().map(|node| ask_peer(joined, node, Request::CheckNoRuns(topic), wait));
+    has_runs_here(joined, topic) || join_all(checks).await.iter().flatten().any(Result::is_err)
 }
 
 /// The outer error is that of the call.
 async fn ask_peer(
-    member: &Member,
+    joined: &JoinedNode,
     node: NodeId,
     request: Request,
     wait: Duration,
 ) -> Result<Result<Response, String>, String> {
-    decode(&member.rpc.archive_call(node, encode(&request).map_err(text)?.into(), wait).await.map_err(text)?)
+    decode(&joined.rpc.archive_call(node, encode(&request).map_err(text)?.into(), wait).await.map_err(text)?)
         .map_err(text)
 }
 
 /// Cuts the partitions that this node leads. Markers may be held meanwhile, so it waits for none that is not archived.
-async fn cuts_here(member: &Member, deadline: Instant) -> Vec<(PartitionId, Cut)> {
-    let state = member.metadata.state();
+async fn cuts_here(joined: &JoinedNode, deadline: Instant) -> Vec<(PartitionId, Cut)> {
+    let state = joined.metadata.state();
     let is_upgraded = state.tracks_backup().is_ok();
     let mut cuts = Vec::new();
     let mut archived = Vec::new();
-    for replica in member.replicas.all_running().iter().filter(|replica| replica.check_leader().is_ok()) {
+    for replica in joined.replicas.all_running().iter().filter(|replica| replica.check_leader().is_ok()) {
         let GroupId::Partition(partition) = replica.raft().group_id() else { continue };
         if is_upgraded && !state.topic_options(partition.topic).is_archived() {
             cuts.push((partition, Cut { chain_changed_at: replica.chain().0.changed_at.end, ..Cut::default() }));
@@ -119,7 +119,7 @@ async fn cuts_here(member: &Member, deadline: Instant) -> Vec<(PartitionId, Cut)
     let (idle, busy): (Vec<_>, Vec<_>) =
         archived.into_iter().partition(|(_, replica)| replica.applied_tail().is_some());
     let cut_idle = async {
-        let confirmed = timeout_at(deadline, member.confirm_idle_leaders(&idle)).await.unwrap_or_default();
+        let confirmed = timeout_at(deadline, joined.confirm_idle_leaders(&idle)).await.unwrap_or_default();
         cut_all(&idle, &confirmed, deadline).await
     };
     let (of_idle, of_busy) = join(cut_idle, cut_all(&busy, &BTreeSet::new(), deadline)).await;
@@ -149,17 +149,17 @@ async fn cut_all(
 impl ArchiveService {
     pub(super) async fn ask(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         node: NodeId,
         request: Request,
         wait: Duration,
     ) -> Result<Response, String> {
-        let wait = member.delays.extended(wait);
+        let wait = joined.delays.extended(wait);
         let ask = async {
-            if node == member.identity.node {
-                return self.serve(member, request).await;
+            if node == joined.identity.node {
+                return self.serve(joined, request).await;
             }
-            ask_peer(member, node, request, wait).await?
+            ask_peer(joined, node, request, wait).await?
         };
         timeout(wait, ask).await.unwrap_or_else(|_| Err(format!("node {node} did not respond in time")))
     }
@@ -167,12 +167,12 @@ impl ArchiveService {
     /// Sends a request to several nodes, and returns the responses that arrive in time.
     pub(super) async fn ask_all(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         nodes: &[NodeId],
         request: Request,
     ) -> Vec<(NodeId, Response)> {
         let wait = CALL_TIMEOUT + if matches!(request, Request::Hold(_)) { BEGIN_TIMEOUT_MAX } else { Duration::ZERO };
-        let responses = join_all(nodes.iter().map(|node| self.ask(member, *node, request.clone(), wait))).await;
+        let responses = join_all(nodes.iter().map(|node| self.ask(joined, *node, request.clone(), wait))).await;
         nodes.iter().zip(responses).filter_map(|(node, response)| Some((*node, response.ok()?))).collect()
     }
 
@@ -180,53 +180,53 @@ impl ArchiveService {
     ///
     /// # Errors
     /// If the request cannot be decoded.
-    pub async fn serve_peer(self: &Arc<Self>, member: &Arc<Member>, request: Bytes) -> Result<Bytes, PeerFailure> {
+    pub async fn serve_peer(self: &Arc<Self>, joined: &Arc<JoinedNode>, request: Bytes) -> Result<Bytes, PeerFailure> {
         let request = decode(&request).map_err(|error| PeerFailure::Refused(error.to_string()))?;
-        Ok(encode(&self.serve(member, request).await).map_err(|error| PeerFailure::Unknown(error.to_string()))?.into())
+        Ok(encode(&self.serve(joined, request).await).map_err(|error| PeerFailure::Unknown(error.to_string()))?.into())
     }
 
     fn serve<'a>(
         self: &'a Arc<Self>,
-        member: &'a Arc<Member>,
+        joined: &'a Arc<JoinedNode>,
         request: Request,
     ) -> BoxFuture<'a, Result<Response, String>> {
         Box::pin(async move {
-            let deadline = Instant::now() + member.delays.with_round_trips(CONFIRM_TIMEOUT, CONFIRM_ROUND_TRIPS);
+            let deadline = Instant::now() + joined.delays.with_round_trips(CONFIRM_TIMEOUT, CONFIRM_ROUND_TRIPS);
             Ok(match request {
                 Request::Client(request) => {
                     // The next round of a deposed leader is before all points of its successor, however old they are.
-                    let confirmed = timeout_at(deadline, member.metadata.raft().linearize()).await;
+                    let confirmed = timeout_at(deadline, joined.metadata.raft().linearize()).await;
                     confirmed.ok().and_then(Result::ok).ok_or("the metadata leader cannot reach a majority")?;
-                    Response::Status(self.serve_as_leader(member, request)?.into())
+                    Response::Status(self.serve_as_leader(joined, request)?.into())
                 }
                 Request::CheckMarker(token) => {
-                    let archive = own_archive(member)?;
-                    let node = member.identity.node;
+                    let archive = own_archive(joined)?;
+                    let node = joined.identity.node;
                     match archive.marker().await.map_err(|error| format!("node {node}: {error}"))? {
                         found if found == token => Response::Done,
                         _ => return Err(format!("node {node} has other objects in {}", archive.url())),
                     }
                 }
-                Request::Hold(id) if self.transactions.hold(member, id).await => Response::Done,
+                Request::Hold(id) if self.transactions.hold(joined, id).await => Response::Done,
                 Request::Hold(_) => return Err("markers are on their way".to_owned()),
-                Request::Release(id) => Response::Released(self.transactions.release(member, id).await),
-                Request::Groups => Response::Groups(self.groups_here(member, deadline).await),
-                Request::Cuts => Response::Cuts(cuts_here(member, deadline).await),
+                Request::Release(id) => Response::Released(self.transactions.release(joined, id).await),
+                Request::Groups => Response::Groups(self.groups_here(joined, deadline).await),
+                Request::Cuts => Response::Cuts(cuts_here(joined, deadline).await),
                 Request::Suspect(url) => {
                     let mut progress = self.progress.lock();
                     progress.is_upkeep_requested |= progress.suspects.insert(url);
                     Response::Done
                 }
-                Request::Probe => probe(member, true).await.map(|()| Response::Done)?,
+                Request::Probe => probe(joined, true).await.map(|()| Response::Done)?,
                 Request::Hurry(round) => {
                     self.hurried.send_replace(round);
                     Response::Done
                 }
-                Request::Restart(branches) => restart_chains(member, branches).await.map(|()| Response::Done)?,
-                Request::CheckNoRuns(topic) if has_runs_here(member, topic) => return Err("it has runs".to_owned()),
+                Request::Restart(branches) => restart_chains(joined, branches).await.map(|()| Response::Done)?,
+                Request::CheckNoRuns(topic) if has_runs_here(joined, topic) => return Err("it has runs".to_owned()),
                 Request::CheckNoRuns(_) => Response::Done,
                 Request::Commit(topic, groups) => {
-                    Response::Committed(self.commit_here(member, topic, groups, deadline).await)
+                    Response::Committed(self.commit_here(joined, topic, groups, deadline).await)
                 }
                 Request::Downloads(topic) => {
                     let downloads = self.downloads.lock();
@@ -237,13 +237,13 @@ impl ArchiveService {
                         wanted().map(|(_, (_, all))| all).sum(),
                     )
                 }
-                Request::Upload(round, jobs) => self.upload(member, round, jobs).await?,
+                Request::Upload(round, jobs) => self.upload(joined, round, jobs).await?,
             })
         })
     }
 
-    async fn groups_here(&self, member: &Arc<Member>, deadline: Instant) -> Vec<(PartitionIndex, Groups)> {
-        let topic = member
+    async fn groups_here(&self, joined: &Arc<JoinedNode>, deadline: Instant) -> Vec<(PartitionIndex, Groups)> {
+        let topic = joined
             .metadata
             .state()
             .topic_named(&TopicName::consumer_groups())
@@ -251,7 +251,7 @@ impl ArchiveService {
         let Some((topic, count)) = topic else { return Vec::new() };
         let of_coordinator = |index| async move {
             let rows =
-                self.groups.call(member, PartitionId { topic, index }, deadline, |state, _, _| state.offset_rows());
+                self.groups.call(joined, PartitionId { topic, index }, deadline, |state, _, _| state.offset_rows());
             let groups = rows
                 .await
                 .ok()?

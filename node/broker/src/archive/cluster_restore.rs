@@ -8,7 +8,7 @@ use std::{
 use quorate_archive::{Archive, ArchiveError, Archives, PointName};
 use quorate_cluster_config::{ArchiveConfig, moment};
 use quorate_metadata::{Catalog, MetadataCommand, MetadataReply, RestoreSource};
-use quorate_node_cluster::{Member, every, metadata::audited_command::with_audit_record};
+use quorate_node_cluster::{JoinedNode, every, metadata::audited_command::with_audit_record};
 use quorate_protocol::RestorePlan;
 use tokio::time::Instant;
 
@@ -112,32 +112,32 @@ pub async fn plan_for_cluster(archives: &Archives, config: &ArchiveConfig) -> Re
 }
 
 /// Gives a new cluster its topics and users, as the metadata leader. No node serves clients until then.
-pub(super) async fn restore_cluster(member: Arc<Member>) {
+pub(super) async fn restore_cluster(joined: Arc<JoinedNode>) {
     let mut ticks = every(INTERVAL);
     let mut last_error = String::new();
-    let seeds = member.identity.formation().map_or(0, |formation| formation.nodes.len());
-    while member.awaits_restore() {
+    let seeds = joined.identity.formation().map_or(0, |formation| formation.nodes.len());
+    while joined.awaits_restore() {
         ticks.tick().await;
-        let state = member.metadata.state();
+        let state = joined.metadata.state();
         let is_formed =
-            state.nodes().count() >= seeds && state.allows_archive().is_ok() && !member.is_enabling_authentication();
+            state.nodes().count() >= seeds && state.allows_archive().is_ok() && !joined.is_enabling_authentication();
         if is_formed
-            && led_term(&member).is_some()
-            && let Err(error) = begin(&member).await
+            && led_term(&joined).is_some()
+            && let Err(error) = begin(&joined).await
             && std::mem::replace(&mut last_error, error) != last_error
         {
             tracing::error!(error = last_error, "cannot restore the cluster yet, so it serves no clients");
         }
     }
-    if member.metadata.state().archive().generation == 0 {
+    if joined.metadata.state().archive().generation == 0 {
         let message = "archive.restore_from has no effect, because the cluster already had data; remove it, or restore into \
             empty data directories with the setting on all seeds";
-        member.set_notice("restore_ignored", Some(message.to_owned()));
+        joined.set_notice("restore_ignored", Some(message.to_owned()));
     }
 }
 
-async fn begin(member: &Arc<Member>) -> Result<(), String> {
-    let (plan, mut catalog) = plan_for_cluster(archives(member), &member.config.archive).await?;
+async fn begin(joined: &Arc<JoinedNode>) -> Result<(), String> {
+    let (plan, mut catalog) = plan_for_cluster(archives(joined), &joined.config.archive).await?;
     let (cluster, round) = plan.point.ok_or("the plan has no point")?;
     let mut earlier = catalog.timelines();
     let timelines = catalog.topics.iter().zip(&plan.topics);
@@ -145,14 +145,14 @@ async fn begin(member: &Arc<Member>) -> Result<(), String> {
         (topic.id, earlier.remove(&topic.id).unwrap_or_default().restored(rand::random(), ends))
     });
     let descent = (cluster, timelines.collect());
-    catalog.descend(member.metadata.state().tracks_backup().ok().map(|()| descent));
+    catalog.descend(joined.metadata.state().tracks_backup().ok().map(|()| descent));
     catalog.skip_topic_ids(rand::random_range(0..1 << 28));
     let source = RestoreSource { cluster, round };
-    let live = member.nodes_for_new_partitions().await;
+    let live = joined.nodes_for_new_partitions().await;
     let command = MetadataCommand::RestoreCluster { source, catalog, live };
-    let command = with_audit_record(member, (None, String::new()), command);
+    let command = with_audit_record(joined, (None, String::new()), command);
     if let (MetadataReply::Refused(rejection), _) =
-        member.execute(&command, Instant::now() + MAJORITY_TIMEOUT).await.map_err(text)?
+        joined.execute(&command, Instant::now() + MAJORITY_TIMEOUT).await.map_err(text)?
     {
         return Err(rejection.to_string());
     }

@@ -8,7 +8,7 @@ use std::{
 use futures::future::join_all;
 use quorate_archive::{Contents, Tail, Track};
 use quorate_cluster_config::{Name, NodeId, PartitionId, limits::RECOVERY_TERMS_SKIPPED};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{coordinator_of, encode};
 use quorate_raft::Cut;
 
@@ -65,7 +65,7 @@ impl ArchiveService {
     /// Has the nodes upload what a cut adds to the previous point. Also returns the reason why that is incomplete.
     pub(super) async fn collect(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         round: Round,
         ClusterCut { catalog, partitions, groups, mut flaw }: ClusterCut,
         (head, renewed): (&Head, &BTreeSet<PartitionId>),
@@ -86,7 +86,7 @@ impl ArchiveService {
         for (partition, (node, cut)) in cuts() {
             let mut job = Job { partition, track: contents.tracks.get(&partition).cloned(), cut };
             if renewed.contains(&partition) {
-                job.track = job.track.map(|track| for_renewal(track, member.config.archive.chunk_bytes));
+                job.track = job.track.map(|track| for_renewal(track, joined.config.archive.chunk_bytes));
             }
             if !job.is_done(round.time_ms) {
                 jobs.entry(node).or_default().push(job);
@@ -98,9 +98,9 @@ impl ArchiveService {
                 jobs.iter().filter_map(|job| Some((job.partition, lost_branch(job.partition)?))).collect();
             if !branches.is_empty() {
                 // The track of a chain that was not restarted is rejected below.
-                drop(self.ask(member, node, Request::Restart(branches), MAJORITY_TIMEOUT).await);
+                drop(self.ask(joined, node, Request::Restart(branches), MAJORITY_TIMEOUT).await);
             }
-            self.ask(member, node, Request::Upload(round, jobs), UPLOAD_TIMEOUT).await
+            self.ask(joined, node, Request::Upload(round, jobs), UPLOAD_TIMEOUT).await
         };
         let mut uploaded = BTreeMap::new();
         let mut failure = None;

@@ -11,7 +11,7 @@ use std::{
 
 use quorate_cluster_config::{NodeId, PartitionId, PartitionIndex, TopicName};
 use quorate_metadata::{Catalog, MetadataState};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_raft::Cut;
 use tokio::time::{Instant, sleep};
 
@@ -52,15 +52,15 @@ fn has_partition(state: &MetadataState, partition: PartitionId) -> bool {
     state.topic(partition.topic).is_some_and(|topic| (partition.index as usize) < topic.partitions.len())
 }
 
-async fn current_state(member: &Arc<Member>) -> Result<Arc<MetadataState>, String> {
-    let is_current = member.refresh_metadata(CALL_TIMEOUT).await;
-    is_current.then(|| member.metadata.state()).ok_or_else(|| "the metadata group has no leader".to_owned())
+async fn current_state(joined: &Arc<JoinedNode>) -> Result<Arc<MetadataState>, String> {
+    let is_current = joined.refresh_metadata(CALL_TIMEOUT).await;
+    is_current.then(|| joined.metadata.state()).ok_or_else(|| "the metadata group has no leader".to_owned())
 }
 
 impl ArchiveService {
-    async fn offsets(self: &Arc<Self>, member: &Arc<Member>, nodes: &[NodeId]) -> BTreeMap<PartitionIndex, Groups> {
+    async fn offsets(self: &Arc<Self>, joined: &Arc<JoinedNode>, nodes: &[NodeId]) -> BTreeMap<PartitionIndex, Groups> {
         let mut groups = BTreeMap::new();
-        for (_, response) in self.ask_all(member, nodes, Request::Groups).await {
+        for (_, response) in self.ask_all(joined, nodes, Request::Groups).await {
             if let Response::Groups(of_node) = response {
                 groups.extend(of_node);
             }
@@ -71,7 +71,7 @@ impl ArchiveService {
     /// Collects the cuts of all leaders. Waits for the `new` partitions, unless they are deleted.
     async fn cuts(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         nodes: &[NodeId],
         mut new: Vec<PartitionId>,
         deadline: Instant,
@@ -79,13 +79,13 @@ impl ArchiveService {
         let mut cuts = Cuts::new();
         let mut pause = ELECTION_PAUSE;
         loop {
-            for (node, response) in self.ask_all(member, nodes, Request::Cuts).await {
+            for (node, response) in self.ask_all(joined, nodes, Request::Cuts).await {
                 if let Response::Cuts(of_node) = response {
                     cuts.extend(of_node.into_iter().map(|(partition, cut)| (partition, (node, cut))));
                 }
             }
             new.retain(|partition| {
-                !cuts.contains_key(partition) && has_partition(&member.metadata.state(), *partition)
+                !cuts.contains_key(partition) && has_partition(&joined.metadata.state(), *partition)
             });
             if new.is_empty() || Instant::now() + pause >= deadline {
                 return cuts;
@@ -97,13 +97,17 @@ impl ArchiveService {
 
     /// Returns the first cut without a flaw, or the last attempt. After a flaw, also that of the last round, markers are held
     /// only once all leaders respond again: otherwise commits would wait for the same timeouts in each attempt.
-    pub(super) async fn cut(self: &Arc<Self>, member: &Arc<Member>, mut had_flaw: bool) -> Result<ClusterCut, String> {
-        let earlier = member.metadata.state();
+    pub(super) async fn cut(
+        self: &Arc<Self>,
+        joined: &Arc<JoinedNode>,
+        mut had_flaw: bool,
+    ) -> Result<ClusterCut, String> {
+        let earlier = joined.metadata.state();
         let mut attempts = 1..CUT_ATTEMPTS;
         loop {
-            let mut cut = self.try_cut(member, &earlier, !had_flaw).await?;
+            let mut cut = self.try_cut(joined, &earlier, !had_flaw).await?;
             if had_flaw && cut.flaw.is_none() {
-                cut = self.try_cut(member, &earlier, true).await?;
+                cut = self.try_cut(joined, &earlier, true).await?;
             }
             had_flaw = cut.flaw.is_some();
             if !had_flaw || attempts.next().is_none() {
@@ -116,36 +120,36 @@ impl ArchiveService {
     /// `earlier` is the metadata before the first attempt of the round. Its partitions have had time to elect leaders.
     async fn try_cut(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         earlier: &MetadataState,
         holds: bool,
     ) -> Result<ClusterCut, String> {
-        let nodes = member.reachable_nodes();
+        let nodes = joined.reachable_nodes();
         let id = rand::random();
-        let before = member.metadata.state();
+        let before = joined.metadata.state();
         let transactions = before.topic_named(&TopicName::transactions()).map(|topic| topic.id);
         let holders = if transactions.is_some() && holds { &nodes[..] } else { &[] };
-        let holding = self.ask_all(member, holders, Request::Hold(id)).await;
-        let deadline = Instant::now() + member.delays.extended(ELECTION_TIMEOUT).min(ELECTION_TIMEOUT_MAX);
+        let holding = self.ask_all(joined, holders, Request::Hold(id)).await;
+        let deadline = Instant::now() + joined.delays.extended(ELECTION_TIMEOUT).min(ELECTION_TIMEOUT_MAX);
 
-        let groups = self.offsets(member, &nodes).await;
+        let groups = self.offsets(joined, &nodes).await;
         // A partition that is created after this has none of the collected offsets and no marker, so it may count as empty.
-        let known = current_state(member).await;
+        let known = current_state(joined).await;
         let placed = known.iter().flat_map(|known| known.placed()).map(|placed| placed.partition);
         let new = placed
             .filter(|partition| {
                 !has_partition(earlier, *partition) && before.topic_options(partition.topic).is_archived()
             })
             .collect();
-        let mut cuts = self.cuts(member, &nodes, new, deadline).await;
+        let mut cuts = self.cuts(joined, &nodes, new, deadline).await;
         #[cfg(feature = "planted-bugs")]
         let groups = match quorate_planted_bugs::PlantedBug::GroupsCutLast.is_planted() {
-            true => self.offsets(member, &nodes).await,
+            true => self.offsets(joined, &nodes).await,
             false => groups,
         };
         let responding = cuts.keys().filter(|partition| !holds && Some(partition.topic) == transactions);
         let mut held: BTreeSet<_> = responding.map(|partition| partition.index).collect();
-        for (node, response) in self.ask_all(member, holders, Request::Release(id)).await {
+        for (node, response) in self.ask_all(joined, holders, Request::Release(id)).await {
             // A hold that was not confirmed may have begun after the offsets were collected.
             if let Response::Released(coordinators) = response
                 && holding.iter().any(|(holder, _)| *holder == node)
@@ -155,7 +159,7 @@ impl ArchiveService {
         }
 
         let known = known?;
-        let state = current_state(member).await?;
+        let state = current_state(joined).await?;
         let catalog = state.catalog();
         let mut partitions = BTreeMap::new();
         let mut flaw = None;

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use quorate_cluster_config::TopicId;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::ArchiveRequest;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -27,13 +27,13 @@ impl ArchiveService {
     /// Waits for a point that can restore some topics. Returns false if they need one, and there is none in time.
     pub async fn back_up(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         topics: &[TopicId],
         scrubs: bool,
         deadline: Instant,
     ) -> bool {
-        let is_current = member.config.archive.url.is_none() || member.refresh_metadata(CALL_TIMEOUT).await;
-        let state = member.metadata.state();
+        let is_current = joined.config.archive.url.is_none() || joined.refresh_metadata(CALL_TIMEOUT).await;
+        let state = joined.metadata.state();
         let needs_point = |topic: &TopicId| {
             let options = state.topic_options(*topic);
             options.is_archived() && !options.is_protected() && state.restores().all(|row| row.topic != *topic)
@@ -44,15 +44,15 @@ impl ArchiveService {
         }
         let point = Box::pin(async {
             loop {
-                let time_ms = self.wait_for_point(member, deadline).await?;
-                let archive = own_archive(member)?;
+                let time_ms = self.wait_for_point(joined, deadline).await?;
+                let archive = own_archive(joined)?;
                 let newest = archive.newest(|_| true, |point| point.is_whole).await.map_err(text)?;
                 let point =
                     newest.filter(|point| point.time_ms >= time_ms).ok_or("this node does not see the new point")?;
                 let scrub = scrubs.then(Default::default);
-                match archives(member).check_objects(&archive, point, |topic| topics.contains(&topic), scrub).await {
+                match archives(joined).check_objects(&archive, point, |topic| topics.contains(&topic), scrub).await {
                     // This is the last chance to upload it again.
-                    Err(error) if error.is_damage() => drop(self.report(member, &error)),
+                    Err(error) if error.is_damage() => drop(self.report(joined, &error)),
                     checked => return checked.map_err(text),
                 }
                 sleep(REPAIR_PAUSE).await;
@@ -67,8 +67,8 @@ impl ArchiveService {
     }
 
     /// Requests a whole point and returns its time, unless the backup is failing.
-    async fn wait_for_point(self: &Arc<Self>, member: &Arc<Member>, deadline: Instant) -> Result<i64, String> {
-        let mut status = self.ask_leader(member, ArchiveRequest::Now, deadline).await?;
+    async fn wait_for_point(self: &Arc<Self>, joined: &Arc<JoinedNode>, deadline: Instant) -> Result<i64, String> {
+        let mut status = self.ask_leader(joined, ArchiveRequest::Now, deadline).await?;
         // A new leader has no point yet, and the fault of its first round may have ended.
         let round = status.next_round;
         let is_old = status.point.as_ref().is_some_and(|point| point.age > FAILING_AFTER);
@@ -80,7 +80,7 @@ impl ArchiveService {
                 return Ok(point.time_ms);
             }
             sleep(POLL_INTERVAL).await;
-            status = self.ask_leader(member, ArchiveRequest::Status, deadline).await?;
+            status = self.ask_leader(joined, ArchiveRequest::Status, deadline).await?;
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_archive::{Archive, ArchiveError, Lifetime, PointName};
 use quorate_cluster_config::TopicId;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 
 use super::{ArchiveService, archives, rounds::Finder};
 
@@ -41,19 +41,19 @@ impl FormerTopics {
     /// Returns the damage in the last point of a topic, unless a repair has acknowledged it. `turn` selects the objects that are read.
     async fn check(
         &mut self,
-        member: &Member,
+        joined: &JoinedNode,
         archive: &Archive,
         topic: &Lifetime,
         turn: u64,
     ) -> Result<Option<ArchiveError>, ArchiveError> {
         let Some(point) = topic.last_whole else { return Ok(None) };
         let suspects = self.damaged.iter().filter_map(|(_, error)| Some(error.object()?.to_owned())).collect();
-        match archives(member).check_objects(archive, point, |id| id == topic.id, Some((turn, suspects))).await {
+        match archives(joined).check_objects(archive, point, |id| id == topic.id, Some((turn, suspects))).await {
             Err(error) if !error.is_damage() => Err(error),
             Err(_) if point.round < archive.horizon().await? => Ok(None),
             Err(error) if self.intact.contains(&topic.id) => Ok(Some(error)),
             Err(error) => {
-                let repairs = member.metadata.state().archive().repairs;
+                let repairs = joined.metadata.state().archive().repairs;
                 Ok(repairs_before(archive, point).await?.is_none_or(|before| before == repairs).then_some(error))
             }
             Ok(()) => {
@@ -68,13 +68,13 @@ impl ArchiveService {
     /// Checks some former topics, beginning with the one whose damage is being reported. A failure does not end a report.
     pub(super) async fn check_former_topics(
         &self,
-        member: &Member,
+        joined: &JoinedNode,
         archive: &Archive,
         mut topics: Vec<Lifetime>,
         turn: u64,
     ) {
         topics.retain(|topic| topic.has_ended);
-        let repairs = member.metadata.state().archive().repairs;
+        let repairs = joined.metadata.state().archive().repairs;
         let mut known = self.progress.lock().former_topics.clone();
         let turns = topics.len().div_ceil(TOPICS_PER_TURN).max(1) as u64;
         known.intact = topics.iter().map(|topic| topic.id).filter(|id| known.intact.contains(id)).collect();
@@ -83,7 +83,7 @@ impl ArchiveService {
         let of_turn = topics.chunks(TOPICS_PER_TURN).nth((turn % turns) as usize).unwrap_or_default();
         let first = topics.iter().find(|topic| Some(topic.id) == reported);
         for topic in first.into_iter().chain(of_turn) {
-            match known.check(member, archive, topic, turn / turns).await {
+            match known.check(joined, archive, topic, turn / turns).await {
                 Ok(Some(error)) => {
                     found = Some((topic, error));
                     break;
@@ -93,7 +93,7 @@ impl ArchiveService {
                 Err(error) => tracing::warn!(%error, topic = %topic.name, "cannot check the objects of a former topic"),
             }
         }
-        if repairs == member.metadata.state().archive().repairs {
+        if repairs == joined.metadata.state().archive().repairs {
             let mut progress = self.progress.lock();
             let message = found.as_ref().map(|(topic, error)| {
                 format!("{error}, which the last point of the former topic {} needs", topic.name)

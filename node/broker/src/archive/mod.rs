@@ -33,7 +33,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use quorate_archive::{Archive, Archives, Format};
 use quorate_cluster_config::{ClusterId, PartitionId, RateLimiter};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{ApiError, ErrorCode};
 use tokio::{
     sync::{Notify, watch},
@@ -86,25 +86,25 @@ impl ArchiveService {
         })
     }
 
-    pub(crate) fn start(self: &Arc<Self>, tasks: &mut JoinSet<()>, member: &Arc<Member>) {
-        if member.config.archive.restore_from.is_some() {
-            tasks.spawn(cluster_restore::restore_cluster(member.clone()));
+    pub(crate) fn start(self: &Arc<Self>, tasks: &mut JoinSet<()>, joined: &Arc<JoinedNode>) {
+        if joined.config.archive.restore_from.is_some() {
+            tasks.spawn(cluster_restore::restore_cluster(joined.clone()));
         }
-        tasks.spawn(self.clone().restore_replicas(member.clone()));
-        tasks.spawn(self.clone().restore_offsets(member.clone()));
-        tasks.spawn(self.clone().watch_access(member.clone()));
-        tasks.spawn(restore::end_restores(member.clone()));
-        tasks.spawn(self.clone().run_rounds(member.clone()));
-        tasks.spawn(self.clone().tier(member.clone()));
+        tasks.spawn(self.clone().restore_replicas(joined.clone()));
+        tasks.spawn(self.clone().restore_offsets(joined.clone()));
+        tasks.spawn(self.clone().watch_access(joined.clone()));
+        tasks.spawn(restore::end_restores(joined.clone()));
+        tasks.spawn(self.clone().run_rounds(joined.clone()));
+        tasks.spawn(self.clone().tier(joined.clone()));
     }
 
     /// Counts an upload, and waits until the rate limit allows all earlier ones.
-    async fn wait_for_bandwidth(&self, member: &Member, bytes: u64) {
+    async fn wait_for_bandwidth(&self, joined: &JoinedNode, bytes: u64) {
         let now = Instant::now().into_std();
         let begin = {
             let mut rate = self.upload_rate.lock();
             let begin = rate.until(now).unwrap_or(now);
-            rate.take(bytes, member.config.archive.bytes_per_second as f64, now);
+            rate.take(bytes, joined.config.archive.bytes_per_second as f64, now);
             begin
         };
         sleep_until(begin.into()).await;
@@ -112,32 +112,32 @@ impl ArchiveService {
 }
 
 /// Fails unless this node's metadata is current, so that the client tries another node.
-async fn refresh(member: &Arc<Member>) -> Result<(), ApiError> {
+async fn refresh(joined: &Arc<JoinedNode>) -> Result<(), ApiError> {
     let message = "this node cannot reach the metadata leader; see `quorate cluster health`";
-    member
+    joined
         .refresh_metadata(calls::CALL_TIMEOUT)
         .await
         .then_some(())
         .ok_or_else(|| ApiError::new(ErrorCode::NotReady, message))
 }
 
-fn archives(member: &Member) -> &Archives {
-    &member.replicas.environment().archives
+fn archives(joined: &JoinedNode) -> &Archives {
+    &joined.replicas.environment().archives
 }
 
 /// Returns the cluster's own archive.
-fn own_archive(member: &Member) -> Result<Archive, String> {
-    let unset = || format!("node {} has no archive.url; set it on all nodes, and restart them", member.identity.node);
-    let format = if member.metadata.state().tracks_backup().is_ok() { Format::V2 } else { Format::V1 };
-    Ok(archives(member).own(member.identity.cluster).ok_or_else(unset)?.with_format(format))
+fn own_archive(joined: &JoinedNode) -> Result<Archive, String> {
+    let unset = || format!("node {} has no archive.url; set it on all nodes, and restart them", joined.identity.node);
+    let format = if joined.metadata.state().tracks_backup().is_ok() { Format::V2 } else { Format::V1 };
+    Ok(archives(joined).own(joined.identity.cluster).ok_or_else(unset)?.with_format(format))
 }
 
 /// Returns the archive of this cluster, or of one from which it descends.
-async fn archive_of(member: &Member, cluster: ClusterId) -> Result<Archive, String> {
-    if cluster == member.identity.cluster {
-        own_archive(member)
+async fn archive_of(joined: &JoinedNode, cluster: ClusterId) -> Result<Archive, String> {
+    if cluster == joined.identity.cluster {
+        own_archive(joined)
     } else {
-        archives(member).find(cluster).await.map_err(text)
+        archives(joined).find(cluster).await.map_err(text)
     }
 }
 

@@ -11,7 +11,7 @@ use quorate_archive::Snapshot;
 use quorate_cluster_config::{PartitionId, TopicId, TopicName, limits::OFFSETS_PER_COMMIT_MAX};
 use quorate_coordinator::Row;
 use quorate_metadata::{BackupChange, MetadataCommand, RestoreRow};
-use quorate_node_cluster::{Member, every};
+use quorate_node_cluster::{JoinedNode, every};
 use quorate_protocol::{ApiError, Committer, ErrorCode, RestoredOffsets, coordinator_of, decode};
 use tokio::time::{Instant, sleep};
 
@@ -72,19 +72,19 @@ pub(super) fn offsets_of(snapshot: &Snapshot, topic: TopicId) -> Result<Vec<Rest
 impl ArchiveService {
     pub(super) async fn commit_here(
         &self,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         topic: Option<TopicId>,
         groups: Vec<RestoredOffsets>,
         deadline: Instant,
     ) -> Vec<Option<Result<(), String>>> {
-        let coordinators = member.metadata.state().topic_named(&TopicName::consumer_groups()).map(|topic| topic.id);
+        let coordinators = joined.metadata.state().topic_named(&TopicName::consumer_groups()).map(|topic| topic.id);
         let commit = |RestoredOffsets { group, offsets }| async move {
             let coordinator = PartitionId { topic: coordinators?, index: coordinator_of(&group) };
             let offsets: Vec<_> = offsets
                 .into_iter()
                 .filter_map(|(index, offset)| Some((PartitionId { topic: topic?, index }, Some(offset))))
                 .collect();
-            let committed = self.groups.call(member, coordinator, deadline, move |state, now_ms, _| {
+            let committed = self.groups.call(joined, coordinator, deadline, move |state, now_ms, _| {
                 state.check_committer(&group, Committer::Outside, &[])?;
                 offsets
                     .chunks(OFFSETS_PER_COMMIT_MAX)
@@ -98,7 +98,7 @@ impl ArchiveService {
     /// Commits offsets in a topic, or without one only checks that their groups are inactive. Leaves those that have failed.
     pub(super) async fn commit(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         topic: Option<TopicId>,
         groups: &mut Vec<RestoredOffsets>,
     ) -> Result<(), ApiError> {
@@ -106,7 +106,7 @@ impl ArchiveService {
         let mut result = Ok(());
         for some in all.chunks(COMMITTED_AT_ONCE) {
             let responses =
-                self.ask_all(member, &member.reachable_nodes(), Request::Commit(topic, some.to_vec())).await;
+                self.ask_all(joined, &joined.reachable_nodes(), Request::Commit(topic, some.to_vec())).await;
             for (at, of_group) in some.iter().enumerate() {
                 let outcome = responses.iter().find_map(|(_, response)| match response {
                     Response::Committed(outcomes) => outcomes.get(at)?.clone(),
@@ -128,51 +128,51 @@ impl ArchiveService {
 
     /// Commits the offsets that restored topics wait for, as the metadata leader. Nobody can read these topics yet, so the next
     /// leader may repeat that.
-    pub(super) async fn restore_offsets(self: Arc<Self>, member: Arc<Member>) {
+    pub(super) async fn restore_offsets(self: Arc<Self>, joined: Arc<JoinedNode>) {
         let mut ticks = every(INTERVAL);
         let mut left = BTreeMap::new();
         loop {
             ticks.tick().await;
-            let state = member.metadata.state();
+            let state = joined.metadata.state();
             let mut failure = None;
             let is_waiting =
-                |topic: &TopicId| state.backup().awaiting_offsets.contains(topic) && led_term(&member).is_some();
+                |topic: &TopicId| state.backup().awaiting_offsets.contains(topic) && led_term(&joined).is_some();
             left.retain(|topic, _| is_waiting(topic));
             for row in state.restores().filter(|row| is_waiting(&row.topic)).collect::<Vec<_>>() {
-                if let Err(why) = self.restore_offsets_of(&member, row, left.entry(row.topic)).await {
+                if let Err(why) = self.restore_offsets_of(&joined, row, left.entry(row.topic)).await {
                     failure = state
                         .topic(row.topic)
                         .map(|topic| quorate_protocol::Condition::restore_waiting_message(&topic.name, &why));
                     sleep(RETRY_PAUSE).await;
                 }
             }
-            member.set_notice("restore_waiting", failure);
+            joined.set_notice("restore_waiting", failure);
         }
     }
 
     async fn restore_offsets_of(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         row: &RestoreRow,
         left: Entry<'_, TopicId, Vec<RestoredOffsets>>,
     ) -> Result<(), String> {
         let left = match left {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(unknown) => {
-                let archive = archive_of(member, row.source.cluster).await?;
+                let archive = archive_of(joined, row.source.cluster).await?;
                 let point = archive.point_of(row.source.round).await.map_err(text)?;
                 unknown.insert(offsets_of(&archive.snapshot(point, |_| false).await.map_err(text)?, row.archived_as)?)
             }
         };
-        coordinators::topic(member, Instant::now() + MAJORITY_TIMEOUT).await.map_err(|error| error.message)?;
+        coordinators::topic(joined, Instant::now() + MAJORITY_TIMEOUT).await.map_err(|error| error.message)?;
         // Another leader may have finished while the point was read, and consumers may have moved on.
-        if !member.refresh_metadata(MAJORITY_TIMEOUT).await
-            || !member.metadata.state().backup().awaiting_offsets.contains(&row.topic)
+        if !joined.refresh_metadata(MAJORITY_TIMEOUT).await
+            || !joined.metadata.state().backup().awaiting_offsets.contains(&row.topic)
         {
             return Ok(());
         }
-        self.commit(member, Some(row.topic), left).await.map_err(|error| error.message)?;
+        self.commit(joined, Some(row.topic), left).await.map_err(|error| error.message)?;
         let done = MetadataCommand::Backup(BackupChange::OffsetsRestored(row.topic));
-        member.execute(&done, Instant::now() + MAJORITY_TIMEOUT).await.map(drop).map_err(text)
+        joined.execute(&done, Instant::now() + MAJORITY_TIMEOUT).await.map(drop).map_err(text)
     }
 }

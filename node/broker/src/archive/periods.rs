@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_archive::{Archive, ArchiveError, Archives, Lifetime, PointName};
 use quorate_cluster_config::{TopicName, moment};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{ApiError, RestorePeriod};
 
 use super::{archives, calls::CALL_TIMEOUT, invalid, own_archive, plan::topics_of, text};
@@ -70,21 +70,24 @@ pub async fn periods(
 ///
 /// # Errors
 /// If the store fails.
-pub async fn periods_of_cluster(member: &Arc<Member>, name: Option<TopicName>) -> Result<Vec<RestorePeriod>, ApiError> {
+pub async fn periods_of_cluster(
+    joined: &Arc<JoinedNode>,
+    name: Option<TopicName>,
+) -> Result<Vec<RestorePeriod>, ApiError> {
     // The points must be listed without a majority, too.
-    member.refresh_metadata(CALL_TIMEOUT).await;
-    let state = member.metadata.state();
-    let own = member.identity.cluster;
+    joined.refresh_metadata(CALL_TIMEOUT).await;
+    let state = joined.metadata.state();
+    let own = joined.identity.cluster;
     let mut all = Vec::new();
     for cluster in state.archived_clusters(own).into_iter().rev() {
         let found = if cluster == own {
-            Ok(own_archive(member).map_err(invalid)?)
+            Ok(own_archive(joined).map_err(invalid)?)
         } else {
-            archives(member).find(cluster).await
+            archives(joined).find(cluster).await
         };
         match found {
             Ok(archive) => all.extend(
-                periods(archives(member), &archive, name.as_ref()).await.map_err(|error| invalid(text(error)))?,
+                periods(archives(joined), &archive, name.as_ref()).await.map_err(|error| invalid(text(error)))?,
             ),
             Err(ArchiveError::NotFound(_)) => {}
             Err(error) => {

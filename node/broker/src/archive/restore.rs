@@ -11,7 +11,7 @@ use quorate_archive::{Chunk, Needs, Owner, Pieces, Position, Snapshot};
 use quorate_cluster_config::{Name, PartitionId, TopicName};
 use quorate_coordinator::CoordinatorState;
 use quorate_metadata::{MetadataCommand, RestoreRow, RestoreSource};
-use quorate_node_cluster::{LeaderTicks, Member, every};
+use quorate_node_cluster::{JoinedNode, LeaderTicks, every};
 use quorate_protocol::{Condition, coordinator_of};
 use quorate_raft::{LogRestore, ReplicaRecord};
 use quorate_record::ProducerStamp;
@@ -55,35 +55,35 @@ struct Job {
 
 impl ArchiveService {
     /// Builds and starts the replicas that the reconciler leaves to this task.
-    pub(super) async fn restore_replicas(self: Arc<Self>, member: Arc<Member>) {
+    pub(super) async fn restore_replicas(self: Arc<Self>, joined: Arc<JoinedNode>) {
         let mut ticks = every(INTERVAL);
         loop {
             ticks.tick().await;
-            let state = member.metadata.state();
+            let state = joined.metadata.state();
             let mut by_source = BTreeMap::<_, Vec<Job>>::new();
             self.downloads.lock().retain(|partition, _| state.restores().any(|row| row.topic == partition.topic));
-            for (partition, record) in member.replicas.restoring() {
+            for (partition, record) in joined.replicas.restoring() {
                 match state.restore_of(record.replica, partition) {
                     Some(row) if state.backup().awaiting_offsets.contains(&row.topic) => {}
                     Some(row) => {
                         by_source.entry(row.source).or_default().push(Job { partition, record, row: row.clone() })
                     }
                     // The partition has had a leader, from which this replica gets the rest, or it was deleted.
-                    None => end(&member, partition, &record).await,
+                    None => end(&joined, partition, &record).await,
                 }
             }
             let mut failure = None;
             let mut topics = BTreeSet::new();
             for (source, jobs) in by_source {
                 let partitions: BTreeSet<_> = jobs.iter().map(|job| job.partition).collect();
-                if let Err(why) = self.restore_from(&member, source, jobs).await {
-                    let left = member.replicas.restoring().into_iter().filter(|(id, _)| partitions.contains(id));
+                if let Err(why) = self.restore_from(&joined, source, jobs).await {
+                    let left = joined.replicas.restoring().into_iter().filter(|(id, _)| partitions.contains(id));
                     topics.extend(left.filter_map(|(id, _)| Some(state.topic(id.topic)?.name.clone())));
                     failure = Some(why);
                 }
             }
             let has_failed = failure.is_some();
-            member.set_notice("restore_failed", failure.map(|why| Condition::restore_failed_message(&topics, &why)));
+            joined.set_notice("restore_failed", failure.map(|why| Condition::restore_failed_message(&topics, &why)));
             if has_failed {
                 sleep(RETRY_PAUSE).await;
             }
@@ -92,16 +92,16 @@ impl ArchiveService {
 
     async fn restore_from(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         source: RestoreSource,
         mut jobs: Vec<Job>,
     ) -> Result<(), String> {
-        let archive = archive_of(member, source.cluster).await?;
+        let archive = archive_of(joined, source.cluster).await?;
         let wanted: BTreeSet<_> = jobs.iter().map(Job::archived_as).collect();
         let point = archive.point_of(source.round).await.map_err(text)?;
         let is_wanted = |partition| wanted.contains(&partition);
         let snapshot = archive.snapshot(point, is_wanted).await.map_err(text)?;
-        let inventory = archives(member)
+        let inventory = archives(joined)
             .inventory(&archive, (&snapshot.contents.tracks, &snapshot.pieces), is_wanted)
             .await
             .map_err(text)?;
@@ -116,7 +116,7 @@ impl ArchiveService {
             let pieces = archive.pieces(pieces).await.map_err(text)?;
             let mut builds = Vec::new();
             for job in jobs {
-                builds.push(job.run((self, member), &snapshot, needs_of(job), &pieces));
+                builds.push(job.run((self, joined), &snapshot, needs_of(job), &pieces));
             }
             result = stream::iter(builds)
                 .buffer_unordered(BUILT_AT_ONCE)
@@ -129,9 +129,9 @@ impl ArchiveService {
     }
 }
 
-async fn end(member: &Member, partition: PartitionId, record: &ReplicaRecord) {
-    let is_wanted = !member.metadata.state().is_no_replica_of(record.replica, partition);
-    member.replicas.end_restore(record, is_wanted).await;
+async fn end(joined: &JoinedNode, partition: PartitionId, record: &ReplicaRecord) {
+    let is_wanted = !joined.metadata.state().is_no_replica_of(record.replica, partition);
+    joined.replicas.end_restore(record, is_wanted).await;
 }
 
 impl Job {
@@ -141,18 +141,18 @@ impl Job {
 
     async fn run(
         &self,
-        (service, member): (&Arc<ArchiveService>, &Arc<Member>),
+        (service, joined): (&Arc<ArchiveService>, &Arc<JoinedNode>),
         snapshot: &Snapshot,
         needs: Option<&Needs>,
         pieces: &Pieces,
     ) -> Result<(), String> {
         let members = self.row.replicas.get(self.partition.index as usize).into_iter().flatten();
         let members = members.map(|placed| (placed.replica, placed.node)).collect();
-        let environment = member.replicas.environment().clone();
+        let environment = joined.replicas.environment().clone();
         let record = self.record.clone();
         let last_term = needs.map_or(0, |needs| needs.track.end.term);
         let open = tokio::task::spawn_blocking(move || LogRestore::open(&environment, &record, members, last_term));
-        let mut builder = Builder { service, member, job: self, log: Some(open.await.map_err(text)??) };
+        let mut builder = Builder { service, joined, job: self, log: Some(open.await.map_err(text)??) };
         let built = match needs {
             Some(needs) => builder.copy(needs, pieces, snapshot.name.is_whole).await,
             None => builder.fill(snapshot).await,
@@ -161,19 +161,19 @@ impl Job {
             tokio::task::spawn_blocking(|| log.close()).await.map_err(text)?;
         }
         if built.is_ok() {
-            end(member, self.partition, &self.record).await;
+            end(joined, self.partition, &self.record).await;
         }
-        built.or_else(|why| if self.is_needed(member) { Err(why) } else { Ok(()) })
+        built.or_else(|why| if self.is_needed(joined) { Err(why) } else { Ok(()) })
     }
 
-    fn is_needed(&self, member: &Member) -> bool {
-        member.metadata.state().restore_of(self.record.replica, self.partition).is_some()
+    fn is_needed(&self, joined: &JoinedNode) -> bool {
+        joined.metadata.state().restore_of(self.record.replica, self.partition).is_some()
     }
 }
 
 struct Builder<'a> {
     service: &'a Arc<ArchiveService>,
-    member: &'a Arc<Member>,
+    joined: &'a Arc<JoinedNode>,
     job: &'a Job,
     /// `None` while another thread has it.
     log: Option<LogRestore>,
@@ -184,10 +184,10 @@ impl Builder<'_> {
         &mut self,
         write: impl FnOnce(&mut LogRestore) -> Result<(), String> + Send + 'static,
     ) -> Result<(), String> {
-        if self.member.space.is_low() {
+        if self.joined.space.is_low() {
             return Err("its disk is nearly full; free up space".to_owned());
         }
-        let mut log = self.log.take_if(|_| self.job.is_needed(self.member)).ok_or("the restore has ended")?;
+        let mut log = self.log.take_if(|_| self.job.is_needed(self.joined)).ok_or("the restore has ended")?;
         let (written, log) = tokio::task::spawn_blocking(move || (write(&mut log), log)).await.map_err(text)?;
         self.log = Some(log);
         written
@@ -199,8 +199,8 @@ impl Builder<'_> {
 
     async fn copy(&mut self, needs: &Needs, pieces: &Pieces, is_whole: bool) -> Result<(), String> {
         let service = self.service;
-        let member = self.member;
-        let report = move |error| service.report(member, &error);
+        let joined = self.joined;
+        let report = move |error| service.report(joined, &error);
         if let Some(error) = needs.error() {
             return Err(report(error.clone()));
         }
@@ -262,7 +262,7 @@ impl Builder<'_> {
         let partition = self.job.partition;
         let mut rows = Vec::new();
         let coordinators =
-            self.member.metadata.state().topic_named(&TopicName::consumer_groups()).map(|topic| topic.id);
+            self.joined.metadata.state().topic_named(&TopicName::consumer_groups()).map(|topic| topic.id);
         for (name, encoded) in snapshot.contents.groups.iter().filter(|_| coordinators == Some(partition.topic)) {
             if coordinator_of(&Name::parse_group(name).map_err(text)?) == partition.index {
                 rows.extend(group_rows(snapshot, encoded)?);
@@ -277,21 +277,21 @@ impl Builder<'_> {
 }
 
 /// Counts the partitions of a restore that have a leader. A majority of their replicas has the whole log.
-pub(super) fn available_partitions(member: &Member, row: &RestoreRow) -> usize {
+pub(super) fn available_partitions(joined: &JoinedNode, row: &RestoreRow) -> usize {
     let partitions = (0..).zip(&row.replicas).map(|(index, _)| PartitionId { topic: row.topic, index });
-    partitions.filter(|id| find_led(member, *id).is_ok() || member.reported_leader(*id).is_some()).count()
+    partitions.filter(|id| find_led(joined, *id).is_ok() || joined.reported_leader(*id).is_some()).count()
 }
 
 /// Ends the restores of which all partitions are available, as the metadata leader.
-pub(super) async fn end_restores(member: Arc<Member>) {
+pub(super) async fn end_restores(joined: Arc<JoinedNode>) {
     let mut ticks = LeaderTicks::new(INTERVAL);
     loop {
-        ticks.tick(&member).await;
-        let state = member.metadata.state();
-        let complete = state.restores().filter(|row| available_partitions(&member, row) == row.replicas.len());
+        ticks.tick(&joined).await;
+        let state = joined.metadata.state();
+        let complete = state.restores().filter(|row| available_partitions(&joined, row) == row.replicas.len());
         let topics: Vec<_> = complete.map(|row| row.topic).collect();
         if !topics.is_empty() {
-            drop(member.execute(&MetadataCommand::EndRestores { topics }, Instant::now() + MAJORITY_TIMEOUT).await);
+            drop(joined.execute(&MetadataCommand::EndRestores { topics }, Instant::now() + MAJORITY_TIMEOUT).await);
         }
     }
 }

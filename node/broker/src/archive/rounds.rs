@@ -9,7 +9,7 @@ use std::{
 
 use quorate_archive::{Archive, ArchiveError, Contents, PointName, Snapshot};
 use quorate_metadata::{ArchiveSchedule, BackupChange, MetadataCommand};
-use quorate_node_cluster::{Member, every};
+use quorate_node_cluster::{JoinedNode, every};
 use quorate_protocol::{ArchivePoint, ArchiveVerification};
 use quorate_raft::{Role, WallClock};
 use tokio::{
@@ -78,12 +78,12 @@ pub(super) struct Progress {
 }
 
 /// Returns the term in which this node leads the metadata group.
-pub(super) fn led_term(member: &Member) -> Option<u64> {
-    Some(member.metadata.raft().status()).filter(|status| status.role == Role::Leader).map(|status| status.term)
+pub(super) fn led_term(joined: &JoinedNode) -> Option<u64> {
+    Some(joined.metadata.raft().status()).filter(|status| status.role == Role::Leader).map(|status| status.term)
 }
 
-fn report_behind(member: &Member, why: Option<&str>) {
-    member.set_notice(
+fn report_behind(joined: &JoinedNode, why: Option<&str>) {
+    joined.set_notice(
         "archive_behind",
         why.map(|why| format!("the archive gets no whole points, so the backup is aging: {why}")),
     );
@@ -111,8 +111,8 @@ impl Progress {
 impl ArchiveService {
     /// On the metadata leader, returns how far the backup is behind, and the number of entries that the last round has left.
     /// Until this leader has a whole point, the time counts from its first round.
-    pub fn lag(&self, member: &Member) -> Option<(Duration, u64)> {
-        let term = member.metadata.state().archive().schedule.and(led_term(member))?;
+    pub fn lag(&self, joined: &JoinedNode) -> Option<(Duration, u64)> {
+        let term = joined.metadata.state().archive().schedule.and(led_term(joined))?;
         let mut progress = self.progress.lock();
         let progress = progress.enter(term);
         let since = progress
@@ -123,27 +123,27 @@ impl ArchiveService {
     }
 
     /// On the metadata leader, returns a missing or damaged object that it has found.
-    pub(super) fn damage(&self, member: &Member) -> Option<String> {
-        let term = member.metadata.state().archive().schedule.and(led_term(member))?;
+    pub(super) fn damage(&self, joined: &JoinedNode) -> Option<String> {
+        let term = joined.metadata.state().archive().schedule.and(led_term(joined))?;
         self.progress.lock().enter(term).first_damage()
     }
 
-    pub(super) async fn run_rounds(self: Arc<Self>, member: Arc<Member>) {
+    pub(super) async fn run_rounds(self: Arc<Self>, joined: Arc<JoinedNode>) {
         let mut ticks = every(TICK);
         loop {
             tokio::select! {
                 _ = ticks.tick() => {}
                 () = self.round_requested.notified() => {}
             }
-            if let Some(term) = member.metadata.state().archive().schedule.and_then(|_| led_term(&member)) {
-                self.lead(&member, term).await;
-                report_behind(&member, None);
+            if let Some(term) = joined.metadata.state().archive().schedule.and_then(|_| led_term(&joined)) {
+                self.lead(&joined, term).await;
+                report_behind(&joined, None);
             }
         }
     }
 
     /// Runs rounds until the term ends or the archive is disabled.
-    async fn lead(self: &Arc<Self>, member: &Arc<Member>, term: u64) {
+    async fn lead(self: &Arc<Self>, joined: &Arc<JoinedNode>, term: u64) {
         let mut head = None::<Head>;
         let mut is_requested = true;
         let mut upkeep = JoinSet::new();
@@ -153,14 +153,14 @@ impl ArchiveService {
         let mut upkeep_after = FIRST_UPKEEP_AFTER;
         let mut rounds = 0;
         let mut due_since = None;
-        while let Some(schedule) = member.metadata.state().archive().schedule.filter(|_| led_term(member) == Some(term))
+        while let Some(schedule) = joined.metadata.state().archive().schedule.filter(|_| led_term(joined) == Some(term))
         {
             if is_requested || last_began.elapsed() >= schedule.interval {
                 last_began = Instant::now();
                 rounds += 1;
                 let spread = if is_requested { Duration::ZERO } else { schedule.interval * 3 / 4 };
                 let behind_at = last_whole + schedule.interval * INTERVALS_BEHIND;
-                let mut round = pin!(self.round(member, term, (schedule, spread), &mut head));
+                let mut round = pin!(self.round(joined, term, (schedule, spread), &mut head));
                 let result = match timeout_at(behind_at.max(last_began + SLOW_ROUND), &mut round).await {
                     Ok(result) => result,
                     Err(_) => {
@@ -170,7 +170,7 @@ impl ArchiveService {
                             .error
                             .get_or_insert_with(|| "the store or the upload is slow".to_owned())
                             .clone();
-                        report_behind(member, Some(&why));
+                        report_behind(joined, Some(&why));
                         round.await
                     }
                 };
@@ -180,12 +180,12 @@ impl ArchiveService {
                     progress.point = Some((point, last_began));
                     last_whole = last_began;
                 }
-                report_behind(member, progress.error.as_deref().filter(|_| Instant::now() >= behind_at));
+                report_behind(joined, progress.error.as_deref().filter(|_| Instant::now() >= behind_at));
             }
             if let Some(Ok(findings)) = upkeep.try_join_next()
                 && let Some(head) = &mut head
             {
-                self.act_on(member, findings, head);
+                self.act_on(joined, findings, head);
             }
             let is_due = last_upkeep.elapsed() >= upkeep_after.min(schedule.keep / 4) || rounds >= FULL_EVERY_POINTS;
             due_since = is_due.then(|| due_since.unwrap_or_else(Instant::now));
@@ -193,14 +193,14 @@ impl ArchiveService {
             if let Some(newest) = head.as_ref().and_then(|head| head.snapshot.as_ref()).filter(|_| upkeep.is_empty())
                 && (std::mem::take(&mut self.progress.lock().is_upkeep_requested)
                     || is_overdue
-                    || is_due && may_sweep(member, newest))
+                    || is_due && may_sweep(joined, newest))
             {
                 last_upkeep = Instant::now();
                 upkeep_after = UPKEEP_INTERVAL_MAX;
                 rounds = 0;
                 let interval = UPKEEP_INTERVAL_MAX.min(schedule.keep / 4).min(schedule.interval * FULL_EVERY_POINTS);
-                let turn = member.clock.now_ms().unsigned_abs() / (interval.as_millis() as u64).max(1);
-                upkeep.spawn(self.clone().upkeep(member.clone(), newest.clone(), (term, turn), !is_due));
+                let turn = joined.clock.now_ms().unsigned_abs() / (interval.as_millis() as u64).max(1);
+                upkeep.spawn(self.clone().upkeep(joined.clone(), newest.clone(), (term, turn), !is_due));
             }
 
             let wait = TICK.min(schedule.interval.saturating_sub(last_began.elapsed()));
@@ -211,7 +211,7 @@ impl ArchiveService {
     /// Returns a whole point that has all that was acknowledged before the call.
     async fn round(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         term: u64,
         (schedule, spread): (ArchiveSchedule, Duration),
         head: &mut Option<Head>,
@@ -222,24 +222,24 @@ impl ArchiveService {
             progress.first_round_at.get_or_insert_with(Instant::now);
             progress.round
         };
-        let archive = own_archive(member)?;
-        let head = self.find_head(member, &archive, head).await?;
+        let archive = own_archive(joined)?;
+        let head = self.find_head(joined, &archive, head).await?;
         if head.round() >= round {
             return Err("the archive has points of a later metadata leader".to_owned());
         }
-        let cut = self.cut(member, head.had_flaw).await?;
+        let cut = self.cut(joined, head.had_flaw).await?;
         head.had_flaw = cut.flaw.is_some();
         head.lost.retain(|partition, _| cut.partitions.contains_key(partition));
-        let time_ms = member.clock.now_ms();
+        let time_ms = joined.clock.now_ms();
         let (renewed, is_full) = head.renewals(time_ms, schedule.keep);
         let settings = Round { number: round, time_ms, repairs: head.repairs, spread };
-        let (contents, flaw) = self.collect(member, settings, cut, (head, &renewed)).await?;
-        self.check_unknown_chains(member, &archive, &contents, head).await?;
+        let (contents, flaw) = self.collect(joined, settings, cut, (head, &renewed)).await?;
+        self.check_unknown_chains(joined, &archive, &contents, head).await?;
         // The level may have risen meanwhile, and a point must not have an older format than its pieces.
-        if member.metadata.state().tracks_backup().is_err() {
-            refresh(member).await.map_err(|error| error.message)?;
+        if joined.metadata.state().tracks_backup().is_err() {
+            refresh(joined).await.map_err(|error| error.message)?;
         }
-        let archive = own_archive(member)?;
+        let archive = own_archive(joined)?;
 
         let previous = head.snapshot.as_ref();
         let is_current = |previous: &&Snapshot| {
@@ -256,12 +256,12 @@ impl ArchiveService {
         head.lost.retain(|partition, _| {
             head.snapshot.as_ref().is_none_or(|newest| !newest.contents.tracks.contains_key(partition))
         });
-        if recorded_point(member).is_none_or(|point| point.round < name.round)
-            && member.metadata.state().tracks_backup().is_ok()
+        if recorded_point(joined).is_none_or(|point| point.round < name.round)
+            && joined.metadata.state().tracks_backup().is_ok()
         {
             // After a failure, the next round records it.
-            let deadline = Instant::now() + member.delays.extended(CALL_TIMEOUT);
-            drop(member.execute(&MetadataCommand::Backup(BackupChange::Point(name.text())), deadline).await);
+            let deadline = Instant::now() + joined.delays.extended(CALL_TIMEOUT);
+            drop(joined.execute(&MetadataCommand::Backup(BackupChange::Point(name.text())), deadline).await);
         }
         flaw.map_or(Ok(ArchivePoint { hash: hash.to_string(), time_ms: name.time_ms, round, age: Duration::ZERO }), Err)
     }
@@ -269,21 +269,21 @@ impl ArchiveService {
     /// Returns the head, after a check that the store is the cluster's and has it.
     async fn find_head<'a>(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         archive: &Archive,
         head: &'a mut Option<Head>,
     ) -> Result<&'a mut Head, String> {
-        if head.is_none() && !member.refresh_metadata(CALL_TIMEOUT).await {
+        if head.is_none() && !joined.refresh_metadata(CALL_TIMEOUT).await {
             return Err("the metadata group has no leader".to_owned());
         }
-        let repairs = member.metadata.state().archive().repairs;
+        let repairs = joined.metadata.state().archive().repairs;
         if head.take_if(|head| head.repairs < repairs).is_some() {
             let mut progress = self.progress.lock();
             (progress.damage, progress.missing_point, progress.former_topics) = Default::default();
         }
         if let Err(error) = archive.marker().await {
             // A lifecycle rule deletes the marker first, because it is the oldest object.
-            match head.as_ref().and_then(|head| head.name).or(recorded_point(member)) {
+            match head.as_ref().and_then(|head| head.name).or(recorded_point(joined)) {
                 Some(newest) if error.is_damage() && archive.check_point(newest).await.is_ok() => {
                     archive.create(rand::random()).await.map_err(text)?;
                 }
@@ -292,12 +292,12 @@ impl ArchiveService {
         }
         let head = match head {
             Some(head) => head,
-            None => head.insert(Head::load(archive, recorded_point(member), repairs).await.map_err(text)?),
+            None => head.insert(Head::load(archive, recorded_point(joined), repairs).await.map_err(text)?),
         };
         let Some(newest) = head.name else { return Ok(head) };
         match archive.check_point(newest).await {
             Err(error) if error.is_damage() => {
-                self.check_access(member, false, Enough::Half).await?;
+                self.check_access(joined, false, Enough::Half).await?;
                 let mut progress = self.progress.lock();
                 progress.set_damage(Finder::Round, Some(format!("{error}, so the store may be an old copy")));
                 head.snapshot = None;
@@ -311,7 +311,7 @@ impl ArchiveService {
     /// Looks for the chunks of the chains that do not continue the previous point. Fails if some must be uploaded again.
     async fn check_unknown_chains(
         &self,
-        member: &Member,
+        joined: &JoinedNode,
         archive: &Archive,
         contents: &Contents,
         head: &mut Head,
@@ -320,7 +320,7 @@ impl ArchiveService {
             let earlier = head.snapshot.as_ref().and_then(|previous| previous.contents.tracks.get(&partition));
             earlier.zip(contents.tracks.get(&partition)).is_none_or(|(earlier, track)| is_recovered(earlier, track))
         };
-        let inventory = archives(member)
+        let inventory = archives(joined)
             .inventory(archive, (&contents.tracks, &BTreeMap::new()), is_unknown)
             .await
             .map_err(text)?;
@@ -332,7 +332,7 @@ impl ArchiveService {
             return Err(text(error));
         }
         let before = head.lost.clone();
-        if let Some(damage) = head.note_losses(&inventory, &member.metadata.state()) {
+        if let Some(damage) = head.note_losses(&inventory, &joined.metadata.state()) {
             self.progress.lock().set_damage(Finder::Inventory, Some(damage));
         }
         if head.lost == before {

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures::{StreamExt, stream};
 use quorate_archive::{ArchiveError, Change, ChunkRef, Operation, Owner};
 use quorate_cluster_config::{GroupId, PartitionId};
-use quorate_node_cluster::{Member, every};
+use quorate_node_cluster::{JoinedNode, every};
 use quorate_raft::{PartitionReplica, Retention};
 use tokio::time::Instant;
 
@@ -31,31 +31,31 @@ enum Last {
 }
 
 impl ArchiveService {
-    pub(super) async fn tier(self: Arc<Self>, member: Arc<Member>) {
+    pub(super) async fn tier(self: Arc<Self>, joined: Arc<JoinedNode>) {
         let mut ticks = every(INTERVAL);
         let mut results = BTreeMap::new();
         loop {
             ticks.tick().await;
-            let state = member.metadata.state();
+            let state = joined.metadata.state();
             let is_enabled = state.archive().schedule.is_some();
             let mut denials =
-                Operation::ALL.into_iter().filter_map(|(operation, _)| archives(&member).traffic(operation).denial);
+                Operation::ALL.into_iter().filter_map(|(operation, _)| archives(&joined).traffic(operation).denial);
             let advice = "check archive.credentials and the permissions of the location";
-            member.set_notice(
+            joined.set_notice(
                 "archive_refused",
                 denials.next().filter(|_| is_enabled).map(|denial| format!("{denial}; {advice}")),
             );
 
-            let damage = self.damage(&member).or_else(|| archives(&member).recent_damage().map(text));
+            let damage = self.damage(&joined).or_else(|| archives(&joined).recent_damage().map(text));
             let advice = "put the object back, or run `quorate archive repair` if the disks still have its records";
-            member.set_notice("archive_damaged", damage.map(|damage| format!("in the archive, {damage}; {advice}")));
+            joined.set_notice("archive_damaged", damage.map(|damage| format!("in the archive, {damage}; {advice}")));
 
             let mut turns = Vec::new();
-            for replica in member.replicas.running_in(state.tiered_topics().filter(|_| is_enabled)) {
+            for replica in joined.replicas.running_in(state.tiered_topics().filter(|_| is_enabled)) {
                 let GroupId::Partition(partition) = replica.raft().group_id() else { continue };
                 let options = state.topic_options(partition.topic);
                 let local = Retention { time: options.local_time(), bytes: options.local_bytes() };
-                turns.push(self.turn(&member, (partition, replica), local, results.remove(&partition)));
+                turns.push(self.turn(&joined, (partition, replica), local, results.remove(&partition)));
             }
             let turns: Vec<_> = stream::iter(turns).buffer_unordered(TIERED_AT_ONCE).collect().await;
             results = turns.into_iter().flatten().collect();
@@ -66,26 +66,26 @@ impl ArchiveService {
                     partition.index, topic.name
                 ))
             });
-            member.set_notice("tiering_stalled", stalled);
+            joined.set_notice("tiering_stalled", stalled);
         }
     }
 
     async fn turn(
         &self,
-        member: &Member,
+        joined: &JoinedNode,
         (partition, replica): (PartitionId, Arc<PartitionReplica>),
         local: Retention,
         last: Option<Last>,
     ) -> Option<(PartitionId, Last)> {
-        let keep_from = replica.retain_locally(&local, member.config.retention.check_interval).await?;
+        let keep_from = replica.retain_locally(&local, joined.config.retention.check_interval).await?;
         let chain = replica.chain().0;
-        let owner = Owner { cluster: member.identity.cluster, partition };
+        let owner = Owner { cluster: joined.identity.cluster, partition };
         let last = match last {
             Some(Last::Failed(why, at)) if at.elapsed() < RETRY_PAUSE => Last::Failed(why, at),
             Some(Last::Done(serial, offset)) if (serial, offset) == (chain.serial, keep_from) => {
                 Last::Done(serial, offset)
             }
-            _ => match [release(member, &replica, owner, keep_from).await, self.adopt(member, &replica, owner).await] {
+            _ => match [release(joined, &replica, owner, keep_from).await, self.adopt(joined, &replica, owner).await] {
                 [Ok(true), Ok(true)] => Last::Done(chain.serial, keep_from),
                 [Err(why), _] | [_, Err(why)] if replica.check_leader().is_ok() => Last::Failed(why, Instant::now()),
                 _ => return None,
@@ -95,15 +95,15 @@ impl ArchiveService {
     }
 
     /// Copies the chunks that are still at their origins. Returns true if none is left.
-    async fn adopt(&self, member: &Member, replica: &PartitionReplica, owner: Owner) -> Result<bool, String> {
+    async fn adopt(&self, joined: &JoinedNode, replica: &PartitionReplica, owner: Owner) -> Result<bool, String> {
         let (chain, log_start_offset) = replica.chain();
         if chain.origins.is_empty() {
             return Ok(true);
         }
-        let archive = own_archive(member)?;
+        let archive = own_archive(joined)?;
         let began = Instant::now();
         let (chunks, copied) =
-            archives(member).inherited(&archive, owner.partition, (&chain, log_start_offset)).await.map_err(text)?;
+            archives(joined).inherited(&archive, owner.partition, (&chain, log_start_offset)).await.map_err(text)?;
         let listed = Instant::now();
         let turn = TURN.max(began.elapsed() * 10);
         // The last copy may not have been read back.
@@ -111,7 +111,7 @@ impl ArchiveService {
             if at > copied && listed.elapsed() >= turn {
                 return Ok(false);
             }
-            self.wait_for_bandwidth(member, chunk.name.bytes).await;
+            self.wait_for_bandwidth(joined, chunk.name.bytes).await;
             chunk.copy_to(&archive, owner.partition).await.map_err(text)?;
         }
         change_chain(replica, Change::Adopt).await.map(|_| true)
@@ -119,7 +119,12 @@ impl ArchiveService {
 }
 
 /// Reads the chunks before `keep_from` back, and releases them. Returns true if none is left.
-async fn release(member: &Member, replica: &PartitionReplica, owner: Owner, keep_from: u64) -> Result<bool, String> {
+async fn release(
+    joined: &JoinedNode,
+    replica: &PartitionReplica,
+    owner: Owner,
+    keep_from: u64,
+) -> Result<bool, String> {
     let (chain, log_start_offset) = replica.chain();
     if keep_from.min(chain.end.offset) <= chain.released_end().offset.max(log_start_offset) {
         return Ok(true);
@@ -128,7 +133,7 @@ async fn release(member: &Member, replica: &PartitionReplica, owner: Owner, keep
         return Err("it has records from a time when it was compacted; they must expire or be trimmed first".to_owned());
     }
     let branch = chain.branch;
-    let unreleased = archives(member).unreleased(owner, &chain, log_start_offset).await;
+    let unreleased = archives(joined).unreleased(owner, &chain, log_start_offset).await;
     let repair = |error: ArchiveError| async move {
         if !error.is_damage() {
             return Err(text(error));

@@ -8,7 +8,7 @@ use quorate_cluster_config::{
     topic_options::{RETENTION_BYTES, RETENTION_MS},
 };
 use quorate_metadata::{ArchivedTopic, BackupChange, MetadataCommand, MetadataRefusal, RestoreSource};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{ApiError, RestorePlan, RestoreRequest, RestoreTopicRequest, RestoredTopic};
 use tokio::time::{Instant, timeout_at};
 
@@ -71,15 +71,15 @@ async fn choose_in(archive: Archive, request: &RestoreTopicRequest) -> Result<Op
 }
 
 /// Searches the cluster's own archive, and then those from which it descends.
-async fn choose(member: &Member, request: &RestoreRequest) -> Result<Choice, String> {
-    let state = member.metadata.state();
-    let own = member.identity.cluster;
+async fn choose(joined: &JoinedNode, request: &RestoreRequest) -> Result<Choice, String> {
+    let state = joined.metadata.state();
+    let own = joined.identity.cluster;
     let name = &request.topic.name;
     if let Some((cluster, round)) = request.point {
         if !state.archived_clusters(own).contains(&cluster) {
             return Err(format!("this cluster was not restored from cluster {cluster}; plan the restore again"));
         }
-        let archive = archive_of(member, cluster).await?;
+        let archive = archive_of(joined, cluster).await?;
         let point = archive.point_of(round).await.map_err(|error| format!("{error}; {}", advice(name)))?;
         return Ok(Choice { archive, point, has_newer_partial: false, warnings: Vec::new() });
     }
@@ -88,7 +88,7 @@ async fn choose(member: &Member, request: &RestoreRequest) -> Result<Choice, Str
         if request.topic.time_ms.is_some() { " at that time" } else { "" }
     );
     for cluster in state.archived_clusters(own) {
-        let archive = archive_of(member, cluster)
+        let archive = archive_of(joined, cluster)
             .await
             .map_err(|why| if cluster == own { why } else { format!("{absent}, and {why}") })?;
         if let Some(choice) = choose_in(archive, &request.topic).await.map_err(text)? {
@@ -100,11 +100,11 @@ async fn choose(member: &Member, request: &RestoreRequest) -> Result<Choice, Str
 
 /// Returns the plan, with the new topic and its timeline.
 async fn prepare(
-    member: &Member,
+    joined: &JoinedNode,
     request: &RestoreRequest,
     report: impl Fn(&ArchiveError) -> String,
 ) -> Result<(RestorePlan, Choice, ArchivedTopic, Timeline), String> {
-    let choice = choose(member, request).await?;
+    let choice = choose(joined, request).await?;
     let name = &request.topic.name;
     let advise = |why: String| format!("{why}; {}", advice(name));
     let snapshot = choice.archive.snapshot(choice.point, |_| true).await.map_err(|error| advise(report(&error)))?;
@@ -117,7 +117,7 @@ async fn prepare(
         )));
     }
     let (mut plan, mut problems) =
-        plan(archives(member), &choice.archive, &snapshot, std::slice::from_ref(&topic), report).await.map_err(text)?;
+        plan(archives(joined), &choice.archive, &snapshot, std::slice::from_ref(&topic), report).await.map_err(text)?;
     if let Some(problem) = problems.pop() {
         return Err(advise(format!("{problem}; put it back, or choose another point")));
     }
@@ -137,26 +137,26 @@ impl ArchiveService {
     /// As [`restore`](Self::restore), for clients of protocol version 16.
     pub async fn restore_topic(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         access: &Access,
         request: RestoreTopicRequest,
         deadline: Instant,
     ) -> Result<RestoredTopic, ApiError> {
         let RestorePlan { metadata_index, time_ms, has_newer_partial, offsets, .. } =
-            self.restore(member, access, request.into(), deadline).await?;
+            self.restore(joined, access, request.into(), deadline).await?;
         Ok(RestoredTopic { metadata_index, time_ms, has_newer_partial, offsets })
     }
 
     /// Plans the restore of a topic, and creates the topic unless this is a dry run.
     pub async fn restore(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         access: &Access,
         request: RestoreRequest,
         deadline: Instant,
     ) -> Result<RestorePlan, ApiError> {
-        refresh(member).await?;
-        let state = member.metadata.state();
+        refresh(joined).await?;
+        let state = joined.metadata.state();
         let RestoreTopicRequest { name, new_name, .. } = &request.topic;
         let level = if request.with_groups { state.tracks_backup() } else { state.allows_archive() };
         level.map_err(|not_yet| errors::below_level(&not_yet))?;
@@ -170,7 +170,7 @@ impl ArchiveService {
                 access.audit_failure("topic.restore", format!("topic:{new_name}"), error)
             }
         };
-        let prepared = timeout_at(deadline, prepare(member, &request, |error| self.report(member, error))).await;
+        let prepared = timeout_at(deadline, prepare(joined, &request, |error| self.report(joined, error))).await;
         let prepared = prepared.unwrap_or_else(|_| {
             Err("the archive was not read in time, and nothing was changed; raise the timeout".to_owned())
         });
@@ -180,7 +180,7 @@ impl ArchiveService {
         }
         let with_groups = request.with_groups && !plan.offsets.is_empty();
         if with_groups && state.topic_named(&TopicName::consumer_groups()).is_some() {
-            let checked = self.commit(member, None, &mut plan.offsets.clone()).await;
+            let checked = self.commit(joined, None, &mut plan.offsets.clone()).await;
             checked.map_err(|error| {
                 failed(ApiError::new(error.code, format!("nothing was restored, because {}", error.message)))
             })?;
@@ -189,14 +189,14 @@ impl ArchiveService {
             return Ok(plan);
         }
         let source = RestoreSource { cluster: archive.cluster, round: point.round };
-        let live = member.nodes_for_new_partitions().await;
+        let live = joined.nodes_for_new_partitions().await;
         let command = match state.tracks_backup() {
             Ok(()) => {
                 MetadataCommand::Backup(BackupChange::RestoreTopic { source, topic, live, timeline, with_groups })
             }
             Err(_) => MetadataCommand::RestoreTopic { source, topic, live },
         };
-        plan.metadata_index = execute(member, access, command, deadline).await?.1;
+        plan.metadata_index = execute(joined, access, command, deadline).await?.1;
         // A sweep that has not seen the restore has moved its horizon before.
         if archive.horizon().await.is_ok_and(|horizon| horizon > source.round) {
             return Err(invalid("the point has just expired; delete the new topic, and choose a later time"));
@@ -205,13 +205,13 @@ impl ArchiveService {
     }
 
     /// Returns the bytes that the nodes have downloaded for one restore or for all, and their total.
-    pub async fn restore_progress(self: &Arc<Self>, member: &Arc<Member>, topic: Option<TopicName>) -> (u64, u64) {
-        let state = member.metadata.state();
+    pub async fn restore_progress(self: &Arc<Self>, joined: &Arc<JoinedNode>, topic: Option<TopicName>) -> (u64, u64) {
+        let state = joined.metadata.state();
         let id = topic.as_ref().and_then(|name| state.topic_named(name)).map(|row| row.id);
         if state.tracks_backup().is_err() || id.is_some() != topic.is_some() {
             return (0, 0);
         }
-        let responses = self.ask_all(member, &member.reachable_nodes(), Request::Downloads(id)).await;
+        let responses = self.ask_all(joined, &joined.reachable_nodes(), Request::Downloads(id)).await;
         responses.into_iter().fold((0, 0), |sum, (_, response)| match response {
             Response::Downloads(done, all) => (sum.0 + done, sum.1 + all),
             _ => sum,

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use quorate_archive::{Archive, ArchiveError, Inventory, PointName, Snapshot, Track};
 use quorate_metadata::Catalog;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_raft::{WallClock, is_due};
 use tokio::time::Instant;
 
@@ -33,24 +33,24 @@ pub(super) struct Findings {
 }
 
 /// Returns false while a restored topic may need objects that no kept point names.
-pub(super) fn may_sweep(member: &Member, newest: &Snapshot) -> bool {
+pub(super) fn may_sweep(joined: &JoinedNode, newest: &Snapshot) -> bool {
     let origins = || newest.contents.tracks.values().flat_map(|track| &track.chain.origins);
     let is_current =
-        |known: Catalog| known.restoring.is_empty() && known.knows_all_of(&member.metadata.state().catalog());
+        |known: Catalog| known.restoring.is_empty() && known.knows_all_of(&joined.metadata.state().catalog());
     newest.name.is_whole
-        && origins().all(|origin| origin.cluster != member.identity.cluster)
+        && origins().all(|origin| origin.cluster != joined.identity.cluster)
         && catalog(&newest.contents.catalog).is_ok_and(is_current)
 }
 
 /// Looks for the points and packs that the last full point has replaced. Some may be newer than the previous upkeep.
-async fn check_before(member: &Member, archive: &Archive, newest: &Snapshot) -> Result<(), ArchiveError> {
+async fn check_before(joined: &JoinedNode, archive: &Archive, newest: &Snapshot) -> Result<(), ArchiveError> {
     if newest.full.previous < archive.horizon().await?.max(1) {
         return Ok(());
     }
     let earlier = archive.snapshot(archive.point_of(newest.full.previous).await?, |_| true).await?;
     let without_chunks = earlier.pieces.keys().map(|partition| (*partition, Track::default())).collect();
     let is_unrepaired = |_| earlier.contents.repairs == newest.contents.repairs;
-    let inventory = archives(member).inventory(archive, (&without_chunks, &earlier.pieces), is_unrepaired).await?;
+    let inventory = archives(joined).inventory(archive, (&without_chunks, &earlier.pieces), is_unrepaired).await?;
     inventory.into_values().find_map(|needs| needs.pack_error).map_or(Ok(()), Err)
 }
 
@@ -58,40 +58,40 @@ impl ArchiveService {
     /// `turn` selects the objects that are read in full.
     pub(super) async fn upkeep(
         self: Arc<Self>,
-        member: Arc<Member>,
+        joined: Arc<JoinedNode>,
         newest: Snapshot,
         (term, turn): (u64, u64),
         is_requested: bool,
     ) -> Findings {
         let inventory = async {
-            let archive = own_archive(&member).map_err(ArchiveError::NotFound)?;
-            if let Err(error) = self.sweep(&member, &archive, &newest).await {
+            let archive = own_archive(&joined).map_err(ArchiveError::NotFound)?;
+            if let Err(error) = self.sweep(&joined, &archive, &newest).await {
                 tracing::warn!(%error, "cannot delete the expired objects of the archive");
             }
             // Searches trust the last point of a summary, so it must be one that the next leader continues.
-            let is_recorded = recorded_point(&member).is_some_and(|point| point.round >= newest.name.round);
+            let is_recorded = recorded_point(&joined).is_some_and(|point| point.round >= newest.name.round);
             let may_summarize =
-                is_recorded && member.refresh_metadata(CALL_TIMEOUT).await && led_term(&member) == Some(term);
+                is_recorded && joined.refresh_metadata(CALL_TIMEOUT).await && led_term(&joined) == Some(term);
             if may_summarize {
                 match archive.lifetimes(topics_of, Some(newest.name.round)).await {
                     // A repair of the newest point must not wait for these checks.
                     Ok(_) if is_requested => {}
-                    Ok(topics) => self.check_former_topics(&member, &archive, topics, turn).await,
+                    Ok(topics) => self.check_former_topics(&joined, &archive, topics, turn).await,
                     Err(error) => tracing::warn!(%error, "cannot summarize the points of the archive"),
                 }
             }
-            let damage = check_before(&member, &archive, &newest).await.err().filter(ArchiveError::is_damage);
+            let damage = check_before(&joined, &archive, &newest).await.err().filter(ArchiveError::is_damage);
             self.progress
                 .lock()
                 .set_damage(Finder::Recent, damage.map(|error| format!("{error}, which earlier points need")));
-            self.check(&member, &archive, newest.name, turn).await
+            self.check(&joined, &archive, newest.name, turn).await
         };
         Findings { full: newest.full, inventory: inventory.await }
     }
 
     async fn check(
         &self,
-        member: &Member,
+        joined: &JoinedNode,
         archive: &Archive,
         newest: PointName,
         turn: u64,
@@ -110,7 +110,7 @@ impl ArchiveService {
         }
         let stored = archive.snapshot(newest, |_| true).await?;
         let mut inventory =
-            archives(member).inventory(archive, (&stored.contents.tracks, &stored.pieces), |_| true).await?;
+            archives(joined).inventory(archive, (&stored.contents.tracks, &stored.pieces), |_| true).await?;
         let suspects = std::mem::take(&mut self.progress.lock().suspects);
         archive.scrub(&mut inventory, turn, &suspects).await;
         self.progress
@@ -122,28 +122,28 @@ impl ArchiveService {
 
     /// Tells the metadata leader about damage that a restore has met, so that it is repaired while the disks have the records.
     /// Returns the message of the error.
-    pub(super) fn report(self: &Arc<Self>, member: &Arc<Member>, error: &ArchiveError) -> String {
+    pub(super) fn report(self: &Arc<Self>, joined: &Arc<JoinedNode>, error: &ArchiveError) -> String {
         let leader =
-            member.metadata.raft().status().leader_node.filter(|_| member.metadata.state().tracks_backup().is_ok());
+            joined.metadata.raft().status().leader_node.filter(|_| joined.metadata.state().tracks_backup().is_ok());
         if let Some((leader, url)) = leader.zip(error.object()) {
             let mut reported = self.reported.lock();
             reported.retain(|_, at| at.elapsed() < REPORT_INTERVAL);
             if reported.len() < REPORTED_MAX && !reported.contains_key(url) {
                 reported.insert(url.to_owned(), Instant::now());
                 let service = self.clone();
-                let member = member.clone();
+                let joined = joined.clone();
                 let request = Request::Suspect(url.to_owned());
-                tokio::spawn(async move { service.ask(&member, leader, request, CALL_TIMEOUT).await });
+                tokio::spawn(async move { service.ask(&joined, leader, request, CALL_TIMEOUT).await });
             }
         }
         error.to_string()
     }
 
     /// Has the next round replace what is lost, and reports what it cannot.
-    pub(super) fn act_on(&self, member: &Member, findings: Findings, head: &mut Head) {
+    pub(super) fn act_on(&self, joined: &JoinedNode, findings: Findings, head: &mut Head) {
         match findings.inventory {
             Ok(inventory) => {
-                let damage = head.note_losses(&inventory, &member.metadata.state());
+                let damage = head.note_losses(&inventory, &joined.metadata.state());
                 self.progress.lock().set_damage(Finder::Inventory, damage);
             }
             Err(error) if error.is_damage() => {
@@ -157,19 +157,19 @@ impl ArchiveService {
         }
     }
 
-    async fn sweep(&self, member: &Arc<Member>, archive: &Archive, newest: &Snapshot) -> Result<(), ArchiveError> {
-        let state = member.metadata.state();
-        let time = member
+    async fn sweep(&self, joined: &Arc<JoinedNode>, archive: &Archive, newest: &Snapshot) -> Result<(), ArchiveError> {
+        let state = joined.metadata.state();
+        let time = joined
             .clock
             .agreed()
-            .filter(|time| time.now_ms >= state.backup().expiry_paused_until_ms && may_sweep(member, newest));
+            .filter(|time| time.now_ms >= state.backup().expiry_paused_until_ms && may_sweep(joined, newest));
         let (Some(schedule), Some(time), Ok(_turn)) = (state.archive().schedule, time, self.sweeping.try_lock()) else {
             return Ok(());
         };
         let is_expired = |time_ms| is_due(time_ms, schedule.keep, time);
         let Some(horizon) = archive.advance_horizon(newest.name.round, is_expired).await? else { return Ok(()) };
         // A restore may have chosen an earlier point meanwhile. One that begins later sees the new horizon.
-        if !member.refresh_metadata(CALL_TIMEOUT).await || !may_sweep(member, newest) {
+        if !joined.refresh_metadata(CALL_TIMEOUT).await || !may_sweep(joined, newest) {
             return Ok(());
         }
         let catalog = catalog(&horizon.contents.catalog).map_err(ArchiveError::NotFound)?;

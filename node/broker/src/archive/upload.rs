@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use quorate_archive::{Archive, Chain, Change, Chunk, Position, Tail, Track};
 use quorate_cluster_config::PartitionId;
 use quorate_log_engine::Frame;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_raft::{Cut, PartitionReplica};
 use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
@@ -60,9 +60,9 @@ pub(super) struct Job {
 }
 
 impl Job {
-    fn estimate_bytes(&self, member: &Member) -> u64 {
+    fn estimate_bytes(&self, joined: &JoinedNode) -> u64 {
         let indexes = self.track.as_ref().map_or(0, |track| track.end.index)..self.cut.end.index;
-        find(member, self.partition).map_or(0, |replica| replica.estimate_bytes(indexes))
+        find(joined, self.partition).map_or(0, |replica| replica.estimate_bytes(indexes))
     }
 
     /// Returns true if the track is all that the next point needs.
@@ -106,9 +106,9 @@ pub(super) async fn restart_chain(replica: &PartitionReplica, branch: u64) -> Re
     Ok(())
 }
 
-pub(super) async fn restart_chains(member: &Member, branches: Vec<(PartitionId, u64)>) -> Result<(), String> {
+pub(super) async fn restart_chains(joined: &JoinedNode, branches: Vec<(PartitionId, u64)>) -> Result<(), String> {
     let restart = |(partition, branch)| async move {
-        restart_chain(&*find(member, partition).map_err(|error| error.message)?, branch).await
+        restart_chain(&*find(joined, partition).map_err(|error| error.message)?, branch).await
     };
     join_all(branches.into_iter().map(restart)).await.into_iter().collect()
 }
@@ -146,7 +146,7 @@ struct Unpacked {
 
 struct Uploader<'a> {
     service: &'a ArchiveService,
-    member: &'a Member,
+    joined: &'a JoinedNode,
     archive: Archive,
     round: Round,
     spread: Spread,
@@ -160,28 +160,28 @@ struct Uploader<'a> {
 impl ArchiveService {
     pub(super) async fn upload(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         round: Round,
         mut jobs: Vec<Job>,
     ) -> Result<Response, String> {
-        let budget = member.replicas.environment().engine.background().clone();
-        let archive = own_archive(member)?.paced(budget);
-        let node = member.identity.node;
+        let budget = joined.replicas.environment().engine.background().clone();
+        let archive = own_archive(joined)?.paced(budget);
+        let node = joined.identity.node;
         let _turn =
             self.uploading.try_lock().map_err(|_| format!("node {node} is still busy with an earlier round"))?;
         archive.marker().await.map_err(|error| format!("node {node}: {error}"))?;
-        self.check_access(member, false, Enough::One).await.map_err(|why| format!("node {node}: {why}"))?;
+        self.check_access(joined, false, Enough::One).await.map_err(|why| format!("node {node}: {why}"))?;
         jobs.iter()
-            .flat_map(|job| find(member, job.partition))
+            .flat_map(|job| find(joined, job.partition))
             .for_each(|replica| replica.holds().keep_cut(UPLOAD_TIMEOUT));
         // Partitions take turns, so that a large backlog starves none.
         jobs.shuffle(&mut rand::rng());
-        let bytes = jobs.iter().map(|job| job.estimate_bytes(member)).sum();
+        let bytes = jobs.iter().map(|job| job.estimate_bytes(joined)).sum();
         let spread = Spread::new(bytes, round.spread.min(UPLOAD_TIME_MAX / 2));
         let jobs = Mutex::new(jobs.into());
         let uploader = Uploader {
             service: self,
-            member,
+            joined,
             archive,
             round,
             spread,
@@ -193,7 +193,7 @@ impl ArchiveService {
         let until = Instant::now() + UPLOAD_TIME_MAX;
         let errors = join_all((0..UPLOADED_AT_ONCE).map(|_| uploader.work(until))).await;
         let error = errors.into_iter().flatten().next().or(uploader.pack().await.err());
-        for replica in uploader.jobs.lock().iter().flat_map(|job| find(member, job.partition)) {
+        for replica in uploader.jobs.lock().iter().flat_map(|job| find(joined, job.partition)) {
             replica.holds().keep_cut(Duration::ZERO);
             replica.holds().postpone_passes(UPLOAD_TIMEOUT);
         }
@@ -207,7 +207,7 @@ impl Uploader<'_> {
         let mut error = None;
         let next = || (Instant::now() < until).then(|| self.jobs.lock().pop_front()).flatten();
         while let Some(job) = next() {
-            let bytes = job.estimate_bytes(self.member).min(self.member.config.archive.chunk_bytes);
+            let bytes = job.estimate_bytes(self.joined).min(self.joined.config.archive.chunk_bytes);
             let due = self.spread.take(bytes);
             // Each timer takes a millisecond, and there may be thousands of small steps.
             if bytes > 0 && due > Instant::now() {
@@ -216,7 +216,7 @@ impl Uploader<'_> {
                         .await,
                 );
             }
-            let Ok(replica) = find(self.member, job.partition) else {
+            let Ok(replica) = find(self.joined, job.partition) else {
                 error = error.or(Some(format!("partition {} has left the node", job.partition)));
                 continue;
             };
@@ -285,7 +285,7 @@ impl Uploader<'_> {
 
         // A restore can begin only with a chunk that begins with a segment.
         let boundary = replica.segment_from(end.index.max(track.chain.end.index + 1)).filter(|at| *at <= cut.end.index);
-        let chunk_bytes = self.member.config.archive.chunk_bytes;
+        let chunk_bytes = self.joined.config.archive.chunk_bytes;
         let space = chunk_bytes.saturating_sub(track.tail.as_ref().map_or(0, |tail| tail.bytes));
         let entries = replica.export(end, boundary.unwrap_or(cut.end.index), space as usize).await.map_err(text)?;
         let bytes = size(&entries);
@@ -328,7 +328,7 @@ impl Uploader<'_> {
         if checkpoint.is_none() && chain.last.is_none() && start.index > 0 {
             return Err("the checkpoint at the start of its log cannot be read".to_owned());
         }
-        self.service.wait_for_bandwidth(self.member, size(&entries)).await;
+        self.service.wait_for_bandwidth(self.joined, size(&entries)).await;
         let serial = chain.next_serial(replica.term());
         let chunk = Chunk { previous: chain.last, start, checkpoint, entries };
         let chunk = self.archive.put_chunk(partition, serial, chunk).await.map_err(text)?;
@@ -340,9 +340,9 @@ impl Uploader<'_> {
         if runs.is_empty() {
             return Ok(());
         }
-        self.service.wait_for_bandwidth(self.member, bytes).await;
+        self.service.wait_for_bandwidth(self.joined, bytes).await;
         let Round { number, time_ms, .. } = self.round;
-        let node = self.member.identity.node;
+        let node = self.joined.identity.node;
         let pieces = self
             .archive
             .put_pack((number, node, self.packs.fetch_add(1, Relaxed)), runs.into_values().collect())

@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use quorate_cluster_config::{NodeId, PartitionId, TopicName};
 use quorate_metadata::{AuditOutcome, AuditRecord, LostRecords, MetadataCommand};
-use quorate_node_cluster::{LeaderTicks, Member, every, peers::PeerFailure};
+use quorate_node_cluster::{JoinedNode, LeaderTicks, every, peers::PeerFailure};
 use quorate_protocol::{ApiError, ErrorCode};
 use quorate_raft::WallClock;
 use quorate_record::{BatchBuilder, Compression, Record};
@@ -33,11 +33,11 @@ const TICK: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Waits until auditing is enabled.
-async fn until_audited(member: &Member) {
-    let mut applied = member.metadata.applied_end();
+async fn until_audited(joined: &JoinedNode) {
+    let mut applied = joined.metadata.applied_end();
     loop {
         applied.borrow_and_update();
-        if member.metadata.state().is_audited() {
+        if joined.metadata.state().is_audited() {
             return;
         }
         if applied.changed().await.is_err() {
@@ -47,8 +47,8 @@ async fn until_audited(member: &Member) {
 }
 
 /// Enables the recording of this node's client events, and writes them to the topic.
-pub(crate) async fn write_events(member: Arc<Member>, audit: Arc<Audit>) {
-    until_audited(&member).await;
+pub(crate) async fn write_events(joined: Arc<JoinedNode>, audit: Arc<Audit>) {
+    until_audited(&joined).await;
     audit.enable();
     let mut ticks = every(TICK);
     loop {
@@ -56,7 +56,7 @@ pub(crate) async fn write_events(member: Arc<Member>, audit: Arc<Audit>) {
             _ = ticks.tick() => audit.tick(Instant::now()),
             () = audit.new_events() => {}
         }
-        if let Err(error) = flush(&member, &audit).await {
+        if let Err(error) = flush(&joined, &audit).await {
             tracing::debug!(%error, "cannot write audit records; retrying");
             sleep(RETRY_DELAY).await;
         }
@@ -64,9 +64,9 @@ pub(crate) async fn write_events(member: Arc<Member>, audit: Arc<Audit>) {
 }
 
 /// Writes the buffered events before the node stops. Events that are not written within a second are lost.
-pub async fn write_last_events(member: &Arc<Member>, audit: &Audit) {
+pub async fn write_last_events(joined: &Arc<JoinedNode>, audit: &Audit) {
     let sent = async {
-        while flush(member, audit).await.is_err() {
+        while flush(joined, audit).await.is_err() {
             sleep(SHUTDOWN_RETRY_DELAY).await;
         }
     };
@@ -74,43 +74,43 @@ pub async fn write_last_events(member: &Arc<Member>, audit: &Audit) {
 }
 
 /// Writes all buffered events.
-async fn flush(member: &Arc<Member>, audit: &Audit) -> Result<(), PeerFailure> {
+async fn flush(joined: &Arc<JoinedNode>, audit: &Audit) -> Result<(), PeerFailure> {
     let mut sending = audit.sending.lock().await;
     loop {
         if sending.is_empty() {
-            *sending = audit.take(BATCH_RECORDS_MAX, member.identity.node, member.clock.now_ms());
+            *sending = audit.take(BATCH_RECORDS_MAX, joined.identity.node, joined.clock.now_ms());
         }
         if sending.is_empty() {
             return Ok(());
         }
-        send(member, &sending).await?;
+        send(joined, &sending).await?;
         sending.clear();
     }
 }
 
 /// Writes the audit records of metadata changes and then removes them from the metadata, while this node is the
 /// metadata leader.
-pub(crate) async fn write_metadata_changes(member: Arc<Member>) {
-    until_audited(&member).await;
+pub(crate) async fn write_metadata_changes(joined: Arc<JoinedNode>) {
+    until_audited(&joined).await;
     let mut ticks = LeaderTicks::new(INTERVAL);
     loop {
-        ticks.tick(&member).await;
-        let state = member.metadata.state();
+        ticks.tick(&joined).await;
+        let state = joined.metadata.state();
         let waiting: Vec<_> = state.records_waiting().take(BATCH_RECORDS_MAX).collect();
         let until = waiting.last().map_or(0, |row| row.index);
         let mut records: Vec<AuditRecord> = waiting.into_iter().map(|row| row.record).collect();
         let lost = state.records_lost();
-        records.extend(of_lost(lost, member.identity.node, member.clock.now_ms()));
+        records.extend(of_lost(lost, joined.identity.node, joined.clock.now_ms()));
         if records.is_empty() {
             continue;
         }
-        if let Err(error) = send(&member, &records).await {
+        if let Err(error) = send(&joined, &records).await {
             tracing::debug!(%error, "cannot write the audit records of metadata changes; retrying");
             sleep(RETRY_DELAY).await;
             continue;
         }
         let command = MetadataCommand::ForgetRecords { until, lost: lost.count };
-        if let Err(error) = member.execute(&command, Instant::now() + MAJORITY_TIMEOUT).await {
+        if let Err(error) = joined.execute(&command, Instant::now() + MAJORITY_TIMEOUT).await {
             tracing::debug!(%error, "the audit records of metadata changes may be written again");
         }
     }
@@ -135,33 +135,33 @@ fn of_lost(LostRecords { count, told }: LostRecords, node: NodeId, at_ms: i64) -
 }
 
 /// Sends records to the leader of the audit partition. Returns once a majority has stored them.
-async fn send(member: &Arc<Member>, records: &[AuditRecord]) -> Result<(), PeerFailure> {
-    let hint = match append_here(member, records).await {
+async fn send(joined: &Arc<JoinedNode>, records: &[AuditRecord]) -> Result<(), PeerFailure> {
+    let hint = match append_here(joined, records).await {
         Err(PeerFailure::NotPartitionLeader(hint)) => hint,
         other => return other,
     };
-    let leader = hint.or_else(|| member.reported_leader(partition(member).ok()?));
-    let leader = leader.filter(|node| *node != member.identity.node).ok_or(PeerFailure::NotPartitionLeader(None))?;
-    member.rpc.append_audit(leader, records, MAJORITY_TIMEOUT).await
+    let leader = hint.or_else(|| joined.reported_leader(partition(joined).ok()?));
+    let leader = leader.filter(|node| *node != joined.identity.node).ok_or(PeerFailure::NotPartitionLeader(None))?;
+    joined.rpc.append_audit(leader, records, MAJORITY_TIMEOUT).await
 }
 
 /// Returns the partition of the audit topic.
-fn partition(member: &Member) -> Result<PartitionId, PeerFailure> {
-    let topic = member.metadata.state().topic_named(&TopicName::audit()).map(|topic| topic.id);
+fn partition(joined: &JoinedNode) -> Result<PartitionId, PeerFailure> {
+    let topic = joined.metadata.state().topic_named(&TopicName::audit()).map(|topic| topic.id);
     // The metadata leader is about to create it.
     Ok(PartitionId { topic: topic.ok_or(PeerFailure::NotReady)?, index: 0 })
 }
 
 /// Appends records on this node, which must lead the audit partition.
-pub async fn append_here(member: &Member, records: &[AuditRecord]) -> Result<(), PeerFailure> {
+pub async fn append_here(joined: &JoinedNode, records: &[AuditRecord]) -> Result<(), PeerFailure> {
     let failed = |error: ApiError| match error.code {
         ErrorCode::NotLeader => PeerFailure::NotPartitionLeader(error.leader),
         _ => PeerFailure::Unknown(error.message),
     };
-    let partition = partition(member)?;
-    let replica = find(member, partition).map_err(failed)?;
+    let partition = partition(joined)?;
+    let replica = find(joined, partition).map_err(failed)?;
     replica.check_leader().map_err(|error| failed(errors::of_proposal(partition, &error)))?;
-    if member.space.is_low() {
+    if joined.space.is_low() {
         return Err(PeerFailure::Unknown("the disk is nearly full".to_owned()));
     }
     let mut batch = BatchBuilder::new(Compression::None);

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use quorate_cluster_config::Name;
 use quorate_metadata::{Identity, MetadataState};
-use quorate_node_cluster::{Member, log_limit::Kind};
+use quorate_node_cluster::{JoinedNode, log_limit::Kind};
 use quorate_protocol::tls::{ClientCertificate, ServerStream};
 use quorate_raft::WallClock;
 
@@ -28,10 +28,10 @@ pub fn presented_certificate<S>(stream: &ServerStream<S>, from: IpAddr) -> Optio
 impl Logins {
     /// Returns the identity that a certificate authenticates. An unknown certificate is only logged: many applications
     /// present theirs whenever it is requested, and then log in or need no login.
-    pub fn identify_certificate(&self, member: &Member, from: IpAddr, presented: &ClientCertificate) -> Identity {
-        let state = member.metadata.state();
-        let identity = by_key(&state, presented, member.clock.now_ms()).unwrap_or_else(|| {
-            by_name(&state, member.certificates.user(presented))
+    pub fn identify_certificate(&self, joined: &JoinedNode, from: IpAddr, presented: &ClientCertificate) -> Identity {
+        let state = joined.metadata.state();
+        let identity = by_key(&state, presented, joined.clock.now_ms()).unwrap_or_else(|| {
+            by_name(&state, joined.certificates.user(presented))
                 .map_err(|reason| format!("is not registered as a token, and {reason}"))
         });
         match identity {

@@ -1,7 +1,7 @@
 //! Hashes derived from a credential: a key for signing sessions, and a fingerprint for detecting changes.
 
 use quorate_cluster_config::{LoginName, Verifier};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_raft::WallClock;
 use ring::digest;
 
@@ -17,17 +17,17 @@ const MARK: &[u8] = b"Quorate login 1";
 ///
 /// The verifiers alone would not be sufficient. They are derived from the password and from public salts, so every
 /// forged session would be a password guess.
-pub fn session_key(member: &Member, login: &LoginName) -> Option<[u8; 32]> {
-    let state = member.metadata.state();
-    let credential = state.credential(login).filter(|credential| !credential.is_expired(member.clock.now_ms()))?;
+pub fn session_key(joined: &JoinedNode, login: &LoginName) -> Option<[u8; 32]> {
+    let state = joined.metadata.state();
+    let credential = state.credential(login).filter(|credential| !credential.is_expired(joined.clock.now_ms()))?;
     (!credential.verifiers.is_empty()).then(|| hash(SESSION, &credential.verifiers, cluster_secret(&state)))
 }
 
 /// Returns a fingerprint that distinguishes a login from a later one with the same name. It is not secret. Returns
 /// `None` if the login was revoked or has expired.
-pub fn login_mark(member: &Member, login: &LoginName) -> Option<[u8; 32]> {
-    let state = member.metadata.state();
-    let credential = state.credential(login).filter(|credential| !credential.is_expired(member.clock.now_ms()))?;
+pub fn login_mark(joined: &JoinedNode, login: &LoginName) -> Option<[u8; 32]> {
+    let state = joined.metadata.state();
+    let credential = state.credential(login).filter(|credential| !credential.is_expired(joined.clock.now_ms()))?;
     let certificate = state.client_key(login).map_or(&[][..], |key| &key.0);
     Some(hash(MARK, &credential.verifiers, certificate))
 }

@@ -18,7 +18,7 @@ use std::{
 use parking_lot::Mutex;
 use quorate_cluster_config::{LoginName, ScramHash, Verifier};
 use quorate_metadata::Identity;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::scram::{Challenge, ClientFirst, ScramError, is_secret_of};
 use tokio::sync::Semaphore;
 
@@ -78,7 +78,7 @@ impl Logins {
     /// binding.
     pub fn begin(
         &self,
-        member: &Member,
+        joined: &JoinedNode,
         from: IpAddr,
         hash: ScramHash,
         first: &[u8],
@@ -87,8 +87,8 @@ impl Logins {
         let first = ClientFirst::read(first, binding).inspect_err(|_| self.audit.login_failed(from, None))?;
         let name = first.name().to_owned();
         let throttle_key = throttle_key(&name, from);
-        self.check_throttle(throttle_key).inspect_err(|_| self.audit_login(member, from, &name, None))?;
-        let verifier = lookup::verifier(&member.metadata.state(), &name, hash);
+        self.check_throttle(throttle_key).inspect_err(|_| self.audit_login(joined, from, &name, None))?;
+        let verifier = lookup::verifier(&joined.metadata.state(), &name, hash);
         let (message, challenge) = first.challenge(verifier.clone());
         Ok((message, PendingLogin { name, from, throttle_key, verifier, challenge }))
     }
@@ -96,20 +96,20 @@ impl Logins {
     /// Verifies the proof, and returns the final message for the client.
     pub fn finish(
         &self,
-        member: &Member,
+        joined: &JoinedNode,
         pending: PendingLogin,
         proof: &[u8],
     ) -> Result<(String, LoggedIn), ScramError> {
         let from = pending.from;
         let name = pending.name.clone();
-        let finished = self.check_proof(member, pending, proof);
-        self.audit_login(member, from, &name, finished.as_ref().ok().map(|(_, user)| user));
+        let finished = self.check_proof(joined, pending, proof);
+        self.audit_login(joined, from, &name, finished.as_ref().ok().map(|(_, user)| user));
         finished
     }
 
     fn check_proof(
         &self,
-        member: &Member,
+        joined: &JoinedNode,
         pending: PendingLogin,
         proof: &[u8],
     ) -> Result<(String, LoggedIn), ScramError> {
@@ -117,40 +117,40 @@ impl Logins {
         // Concurrent attempts on other connections may have failed in the meantime.
         self.check_throttle(throttle_key)?;
         let last = self.record_attempt(throttle_key, challenge.check(proof))?;
-        Ok((last, accept(member, &name, &verifier)?))
+        Ok((last, accept(joined, &name, &verifier)?))
     }
 
     /// Verifies a SASL PLAIN message (RFC 4616), which contains the secret in plaintext.
-    pub async fn check_plain(&self, member: &Member, from: IpAddr, message: &[u8]) -> Result<LoggedIn, ScramError> {
+    pub async fn check_plain(&self, joined: &JoinedNode, from: IpAddr, message: &[u8]) -> Result<LoggedIn, ScramError> {
         let Some((name, secret)) = read_plain(message) else {
             self.audit.login_failed(from, None);
             return Err(ScramError::Malformed("it is not a valid SASL PLAIN message"));
         };
-        let checked = self.check_secret(member, from, name, secret).await;
-        self.audit_login(member, from, name, checked.as_ref().ok());
+        let checked = self.check_secret(joined, from, name, secret).await;
+        self.audit_login(joined, from, name, checked.as_ref().ok());
         checked
     }
 
     /// Records an attempt to log in under `name`, which failed unless it resulted in `user`.
-    fn audit_login(&self, member: &Member, from: IpAddr, name: &str, user: Option<&LoggedIn>) {
+    fn audit_login(&self, joined: &JoinedNode, from: IpAddr, name: &str, user: Option<&LoggedIn>) {
         match user {
             Some(user) => self.audit.logged_in(from, Identity::User(user.login.clone())),
-            None => self.audit.login_failed(from, lookup::account(&member.metadata.state(), name)),
+            None => self.audit.login_failed(from, lookup::account(&joined.metadata.state(), name)),
         }
     }
 
     async fn check_secret(
         &self,
-        member: &Member,
+        joined: &JoinedNode,
         from: IpAddr,
         name: &str,
         secret: &str,
     ) -> Result<LoggedIn, ScramError> {
         let throttle_key = throttle_key(name, from);
-        let state = member.metadata.state();
+        let state = joined.metadata.state();
         let verifier = lookup::verifier(&state, name, lookup::any_hash(&state, name));
         if throttle_key.is_none() && self.cache.contains(secret, &verifier) {
-            return accept(member, name, &verifier);
+            return accept(joined, name, &verifier);
         }
         let closed = |_| ScramError::Malformed("the node is stopping");
         let permit = Arc::clone(&self.checks).acquire_owned().await.map_err(closed)?;
@@ -164,7 +164,7 @@ impl Logins {
             self.cache.insert(secret, &verifier);
         }
         self.record_attempt(throttle_key, if is_correct { Ok(()) } else { Err(ScramError::WrongSecret) })?;
-        accept(member, name, &verifier)
+        accept(joined, name, &verifier)
     }
 
     fn check_throttle(&self, throttle_key: Option<ThrottleKey>) -> Result<(), ScramError> {
@@ -207,12 +207,12 @@ fn read_plain(message: &[u8]) -> Option<(&str, &str)> {
 
 /// Completes the login of a user who has proved knowledge of a verifier's secret, unless the credential was revoked or
 /// replaced in the meantime.
-fn accept(member: &Member, name: &str, verifier: &Verifier) -> Result<LoggedIn, ScramError> {
+fn accept(joined: &JoinedNode, name: &str, verifier: &Verifier) -> Result<LoggedIn, ScramError> {
     let login = LoginName::parse(name).map_err(|_| ScramError::WrongSecret)?;
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let credential = state.credential(&login).filter(|known| known.verifiers.contains(verifier));
     let credential = credential.ok_or(ScramError::WrongSecret)?;
-    let now_ms = member.replicas.environment().clock.now_ms();
+    let now_ms = joined.replicas.environment().clock.now_ms();
     let left_ms = credential.expires_at_ms.map(|at| u64::try_from(at.saturating_sub(now_ms)).unwrap_or(0));
     match left_ms {
         Some(0) => Err(ScramError::Expired),

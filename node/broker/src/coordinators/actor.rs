@@ -8,7 +8,7 @@ use std::{
 
 use quorate_cluster_config::{Name, PartitionId};
 use quorate_coordinator::{CoordinatorState, KafkaRequest, Refusal, Row, Topics};
-use quorate_node_cluster::{Member, every};
+use quorate_node_cluster::{JoinedNode, every};
 use quorate_protocol::{ApiError, GroupRequest, GroupResponse, MemberId};
 use quorate_raft::PartitionReplica;
 use tokio::{
@@ -36,7 +36,7 @@ const JOBS_PER_TURN_MAX: usize = 256;
 type Responder = oneshot::Sender<Result<GroupResponse, ApiError>>;
 
 struct Actor {
-    member: Weak<Member>,
+    joined: Weak<JoinedNode>,
     partition: PartitionId,
     rows: Rows<CoordinatorState>,
     /// The term in which the rows were last read.
@@ -54,7 +54,7 @@ struct Actor {
 
 /// Runs the coordinator until the node stops.
 pub(super) async fn run(
-    member: Weak<Member>,
+    joined: Weak<JoinedNode>,
     partition: PartitionId,
     mut queue: mpsc::Receiver<Job>,
     counts: watch::Sender<GroupCounts>,
@@ -63,7 +63,7 @@ pub(super) async fn run(
     let sessions = Sessions::default();
     let waiting = Waiting::default();
     let mut actor = Actor {
-        member,
+        joined,
         partition,
         rows,
         term: 0,
@@ -83,13 +83,13 @@ pub(super) async fn run(
             count = queue.recv_many(&mut jobs, JOBS_PER_TURN_MAX) => if count == 0 { return },
             _ = ticks.tick(), if !actor.sessions.is_empty() || actor.rows.state.has_kafka_members() => {}
         }
-        let Some(member) = actor.member.upgrade() else { return };
-        actor.turn(&member, std::mem::take(&mut jobs)).await;
+        let Some(joined) = actor.joined.upgrade() else { return };
+        actor.turn(&joined, std::mem::take(&mut jobs)).await;
     }
 }
 
 impl Actor {
-    async fn turn(&mut self, member: &Arc<Member>, queued: Vec<Job>) {
+    async fn turn(&mut self, joined: &Arc<JoinedNode>, queued: Vec<Job>) {
         // If more requests may be queued, they may include heartbeats of members that appear to have timed out.
         let may_remove = queued.len() < JOBS_PER_TURN_MAX;
         let mut jobs = Vec::new();
@@ -103,8 +103,8 @@ impl Actor {
             }
         }
 
-        let outcome = match find_led(member, self.partition) {
-            Ok(group) => self.decide_all(member, &group, jobs, requests, calls, may_remove).await,
+        let outcome = match find_led(joined, self.partition) {
+            Ok(group) => self.decide_all(joined, &group, jobs, requests, calls, may_remove).await,
             Err(error) => Err((error, jobs.into_iter().map(|job| job.responder).collect())),
         };
         if let Err((error, responders)) = outcome {
@@ -121,7 +121,7 @@ impl Actor {
 
     async fn decide_all(
         &mut self,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         group: &PartitionReplica,
         jobs: Vec<NativeJob>,
         requests: Vec<TicketedRequest>,
@@ -130,7 +130,7 @@ impl Actor {
     ) -> Result<(), (ApiError, Vec<Responder>)> {
         let now = Instant::now();
         let elapsed = now.saturating_duration_since(self.started);
-        let topics = KnownTopics::of(member);
+        let topics = KnownTopics::of(joined);
         let is_stale = self.topics_as_of != topics.metadata_index();
         for job in &jobs {
             if let GroupRequest::Heartbeat(heartbeat) = &job.request
@@ -180,7 +180,7 @@ impl Actor {
                 );
             }
         }
-        let now_ms = member.replicas.environment().clock.now_ms();
+        let now_ms = joined.replicas.environment().clock.now_ms();
         let mut responses = Vec::with_capacity(jobs.len());
         let mut commits = 0;
         for job in jobs {

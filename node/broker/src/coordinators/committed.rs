@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use quorate_cluster_config::{PartitionId, TopicName};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use tokio::time::Instant;
 
 use super::{Coordinators, GroupOffset};
@@ -21,12 +21,12 @@ pub struct Committed {
 
 impl Coordinators {
     /// Returns at most `most` offsets from the coordinators that this node leads. An overloaded coordinator is skipped.
-    pub async fn committed(&self, member: &Arc<Member>, most: usize) -> Committed {
-        let state = member.metadata.state();
+    pub async fn committed(&self, joined: &Arc<JoinedNode>, most: usize) -> Committed {
+        let state = joined.metadata.state();
         let Some(topic) = state.topic_named(&TopicName::consumer_groups()) else { return Committed::default() };
         let query = |(index, _)| {
             let coordinator = PartitionId { topic: topic.id, index };
-            self.call(member, coordinator, Instant::now() + 2 * MAJORITY_TIMEOUT, |state, _, _| {
+            self.call(joined, coordinator, Instant::now() + 2 * MAJORITY_TIMEOUT, |state, _, _| {
                 state.committed_offsets().collect::<Vec<_>>()
             })
         };

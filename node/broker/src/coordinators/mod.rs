@@ -28,7 +28,7 @@ use parking_lot::Mutex;
 use quorate_cluster_config::{Name, PartitionId, PartitionIndex, TopicConfig, TopicId, TopicName, limits};
 use quorate_coordinator::{CoordinatorState, KafkaRequest, Requester};
 use quorate_metadata::{KafkaBatches, MetadataCommand, MetadataRefusal, MetadataReply};
-use quorate_node_cluster::{Member, budget::Claim, replication_factor as system_replication_factor};
+use quorate_node_cluster::{JoinedNode, budget::Claim, replication_factor as system_replication_factor};
 use quorate_protocol::{ApiError, CoordinatorRequest, ErrorCode, GroupRequest, GroupResponse, coordinator_of};
 use tokio::{
     sync::{mpsc, oneshot, watch},
@@ -116,7 +116,7 @@ impl Coordinators {
     /// group are audited.
     pub async fn coordinate(
         &self,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         access: &Access,
         request: CoordinatorRequest,
         connection: &Connection,
@@ -124,9 +124,9 @@ impl Coordinators {
     ) -> Result<GroupResponse, ApiError> {
         let change = if access.audit().is_on() { GroupChange::of(&request.request) } else { None };
         let audit = change.map(|change| {
-            PendingAudit::new(move |outcome| access.audit_group_change(&member.metadata.state(), &change, outcome))
+            PendingAudit::new(move |outcome| access.audit_group_change(&joined.metadata.state(), &change, outcome))
         });
-        let response = self.submit(member, access, request, connection.clone(), deadline).await;
+        let response = self.submit(joined, access, request, connection.clone(), deadline).await;
         if let Some(audit) = audit {
             audit.finish(access::outcome(&response));
         }
@@ -135,7 +135,7 @@ impl Coordinators {
 
     async fn submit(
         &self,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         access: &Access,
         request: CoordinatorRequest,
         connection: Connection,
@@ -148,11 +148,11 @@ impl Coordinators {
         }
         check_size(&request)?;
         if request.group().is_some_and(Name::is_free_form) {
-            member.metadata.state().free_form_groups().map_err(|not_yet| errors::below_level(&not_yet))?;
+            joined.metadata.state().free_form_groups().map_err(|not_yet| errors::below_level(&not_yet))?;
         }
-        let by = request.group().map(|group| access.as_member(&member.metadata.state(), group)).unwrap_or_default();
-        let group = find(member, coordinator)?;
-        if member.metadata.state().topic_named(&TopicName::consumer_groups()).map(|topic| topic.id)
+        let by = request.group().map(|group| access.as_member(&joined.metadata.state(), group)).unwrap_or_default();
+        let group = find(joined, coordinator)?;
+        if joined.metadata.state().topic_named(&TopicName::consumer_groups()).map(|topic| topic.id)
             != Some(coordinator.topic)
         {
             let message = format!("topic {} is not the consumer groups topic", coordinator.topic);
@@ -160,7 +160,7 @@ impl Coordinators {
         }
         group.check_leader().map_err(|error| errors::of_proposal(coordinator, &error))?;
         let (responder, receiver) = oneshot::channel();
-        self.enqueue(member, coordinator, Job::Native(NativeJob { request, by, connection, responder }))?;
+        self.enqueue(joined, coordinator, Job::Native(NativeJob { request, by, connection, responder }))?;
         wait(receiver, deadline).await
     }
 
@@ -168,50 +168,50 @@ impl Coordinators {
     /// the resulting rows. `claim` is held until the coordinator dequeues the request.
     pub async fn coordinate_kafka(
         &self,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         _understood: KafkaBatches,
         coordinator: PartitionId,
         (by, request): (Requester, KafkaRequest),
         claim: Option<Claim>,
         deadline: Instant,
     ) -> KafkaReply {
-        let group = find(member, coordinator)?;
+        let group = find(joined, coordinator)?;
         group.check_leader().map_err(|error| errors::of_proposal(coordinator, &error))?;
         let (responder, receiver) = oneshot::channel();
-        self.enqueue(member, coordinator, Job::Kafka(KafkaJob { by, request, responder, claim }))?;
+        self.enqueue(joined, coordinator, Job::Kafka(KafkaJob { by, request, responder, claim }))?;
         wait(receiver, deadline).await
     }
 
     /// Runs a function on the current state of a coordinator that this node must lead.
     pub(crate) async fn call<T: Send + 'static>(
         &self,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         coordinator: PartitionId,
         deadline: Instant,
         work: impl FnOnce(&mut CoordinatorState, i64, Duration) -> T + Send + 'static,
     ) -> Result<T, ApiError> {
-        find_led(member, coordinator)?;
+        find_led(joined, coordinator)?;
         let (responder, receiver) = oneshot::channel();
         let call: Call = Box::new(move |state, now_ms, elapsed| {
             let result = work(state, now_ms, elapsed);
             Box::new(move || drop(responder.send(Ok(result))))
         });
-        self.enqueue(member, coordinator, Job::Call(call))?;
+        self.enqueue(joined, coordinator, Job::Call(call))?;
         wait(receiver, deadline).await
     }
 
-    fn enqueue(&self, member: &Arc<Member>, coordinator: PartitionId, job: Job) -> Result<(), ApiError> {
-        self.jobs(member, coordinator).try_send(job).map_err(|_| {
+    fn enqueue(&self, joined: &Arc<JoinedNode>, coordinator: PartitionId, job: Job) -> Result<(), ApiError> {
+        self.jobs(joined, coordinator).try_send(job).map_err(|_| {
             ApiError::new(ErrorCode::Overloaded, format!("coordinator {} is overloaded; try again", coordinator.index))
         })
     }
 
-    fn jobs(&self, member: &Arc<Member>, partition: PartitionId) -> mpsc::Sender<Job> {
+    fn jobs(&self, joined: &Arc<JoinedNode>, partition: PartitionId) -> mpsc::Sender<Job> {
         let mut running = self.running.lock();
         let start = || {
             let (jobs, queue) = mpsc::channel(JOBS_MAX);
             let (counted, counts) = watch::channel(GroupCounts::default());
-            let task = tokio::spawn(actor::run(Arc::downgrade(member), partition, queue, counted)).abort_handle();
+            let task = tokio::spawn(actor::run(Arc::downgrade(joined), partition, queue, counted)).abort_handle();
             Running { jobs, counts, task }
         };
         let current = running.entry(partition.index).or_insert_with(start);
@@ -223,13 +223,13 @@ impl Coordinators {
     }
 
     /// Counts the groups and members of all coordinators that this node leads.
-    pub fn counts(&self, member: &Member) -> GroupCounts {
-        let state = member.metadata.state();
+    pub fn counts(&self, joined: &JoinedNode) -> GroupCounts {
+        let state = joined.metadata.state();
         let Some(topic) = state.topic_named(&TopicName::consumer_groups()).map(|topic| topic.id) else {
             return GroupCounts::default();
         };
         let leads = |index: &PartitionIndex| {
-            find(member, PartitionId { topic, index: *index }).is_ok_and(|group| group.check_leader().is_ok())
+            find(joined, PartitionId { topic, index: *index }).is_ok_and(|group| group.check_leader().is_ok())
         };
         let running = self.running.lock();
         let led = running.iter().filter(|(index, _)| leads(index)).map(|(_, running)| *running.counts.borrow());
@@ -277,27 +277,31 @@ fn check_size(request: &GroupRequest) -> Result<(), ApiError> {
 }
 
 /// Returns the consumer groups topic, and creates it if it does not exist.
-pub async fn topic(member: &Arc<Member>, deadline: Instant) -> Result<TopicId, ApiError> {
-    topic_named(member, TopicName::consumer_groups(), deadline).await
+pub async fn topic(joined: &Arc<JoinedNode>, deadline: Instant) -> Result<TopicId, ApiError> {
+    topic_named(joined, TopicName::consumer_groups(), deadline).await
 }
 
 /// Returns a topic of coordinators, and creates it if it does not exist.
-pub(crate) async fn topic_named(member: &Arc<Member>, name: TopicName, deadline: Instant) -> Result<TopicId, ApiError> {
-    let known = || member.metadata.state().topic_named(&name).map(|topic| topic.id);
+pub(crate) async fn topic_named(
+    joined: &Arc<JoinedNode>,
+    name: TopicName,
+    deadline: Instant,
+) -> Result<TopicId, ApiError> {
+    let known = || joined.metadata.state().topic_named(&name).map(|topic| topic.id);
     if let Some(topic) = known() {
         return Ok(topic);
     }
-    let live = member.nodes_for_new_partitions().await;
+    let live = joined.nodes_for_new_partitions().await;
     let config = TopicConfig {
         partitions: limits::COORDINATOR_GROUPS,
-        replication_factor: system_replication_factor(member.metadata.state().staying()),
+        replication_factor: system_replication_factor(joined.metadata.state().staying()),
         segment_bytes: SEGMENT_BYTES,
         retention_time: None,
         retention_bytes: None,
     };
     let command = MetadataCommand::CreateTopic { name: name.clone(), config, live };
-    let (reply, index) = member.execute(&command, deadline).await.map_err(|error| errors::of_execution(&error))?;
-    member.metadata.wait_applied(index, limits::METADATA_WAIT_MAX).await;
+    let (reply, index) = joined.execute(&command, deadline).await.map_err(|error| errors::of_execution(&error))?;
+    joined.metadata.wait_applied(index, limits::METADATA_WAIT_MAX).await;
     match reply {
         MetadataReply::TopicCreated { topic } => Ok(topic),
         MetadataReply::Refused(MetadataRefusal::TopicExists(_)) => known().ok_or_else(|| {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorate_cluster_config::{TopicId, TopicName};
 use quorate_coordinator::{Recovered, Topics};
 use quorate_metadata::{MetadataState, RecoveryRow};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 
 pub(crate) struct KnownTopics {
     index: u64,
@@ -14,10 +14,10 @@ pub(crate) struct KnownTopics {
 }
 
 impl KnownTopics {
-    pub(crate) fn of(member: &Member) -> Self {
+    pub(crate) fn of(joined: &JoinedNode) -> Self {
         // Read the index first, so that metadata applied in between is examined again.
-        let index = *member.metadata.applied_end().borrow();
-        Self { index, state: member.metadata.state(), now_ms: member.replicas.environment().clock.now_ms() }
+        let index = *joined.metadata.applied_end().borrow();
+        Self { index, state: joined.metadata.state(), now_ms: joined.replicas.environment().clock.now_ms() }
     }
 }
 

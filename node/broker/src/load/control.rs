@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_node_cluster::{Member, budget::Origin};
+use quorate_node_cluster::{JoinedNode, budget::Origin};
 use quorate_raft::last_tick;
 use tokio::{
     task::yield_now,
@@ -28,8 +28,8 @@ const CAUTION: Duration = Duration::from_secs(1);
 const SYNCS_PER_APPEND: u32 = 2;
 
 /// Runs until the node stops. It measures only while a queue is busy.
-pub(crate) async fn control_load(member: Arc<Member>, load: Arc<Load>, usage: Arc<Usage>) {
-    let engine = &member.replicas.environment().engine;
+pub(crate) async fn control_load(joined: Arc<JoinedNode>, load: Arc<Load>, usage: Arc<Usage>) {
+    let engine = &joined.replicas.environment().engine;
     let mut disk = DiskLoad::default();
     let mut detector = OverloadDetector::new(Instant::now());
     let mut congested_at: Option<Instant> = None;
@@ -42,11 +42,11 @@ pub(crate) async fn control_load(member: Arc<Member>, load: Arc<Load>, usage: Ar
         busy_at = if is_busy { now } else { busy_at };
         let window = load.appends.window();
         disk.update(engine.stats().writers, window == WINDOW_MIN);
-        let resource = congested(lateness, disk.is_congested(), member.delays.peer_congestion());
+        let resource = congested(lateness, disk.is_congested(), joined.delays.peer_congestion());
         congested_at = resource.map(|_| now).or(congested_at);
         // A longer route looks like a congested one. The queues of this node itself are no part of the distance.
         let round_trip =
-            if resource == Some(Resource::Peers) { member.delays.farthest() } else { member.delays.distance() };
+            if resource == Some(Resource::Peers) { joined.delays.farthest() } else { joined.delays.distance() };
         let conditions = Conditions {
             duration: SAMPLE_TIME + lateness * PROBES,
             base_latency: round_trip + disk.latency() * SYNCS_PER_APPEND,
@@ -69,7 +69,7 @@ pub(crate) async fn control_load(member: Arc<Member>, load: Arc<Load>, usage: Ar
         let overload = detector.update(now);
         if overload != reported {
             *load.overloaded_by.lock() = overload.map(|overload| overload.resource);
-            report(&member, &usage, overload);
+            report(&joined, &usage, overload);
             reported = overload;
         }
     }
@@ -94,17 +94,17 @@ async fn measure_lateness() -> Duration {
     total / PROBES
 }
 
-fn report(member: &Member, usage: &Usage, overload: Option<Overload>) {
-    let message = overload.map(|overload| describe(member, usage, overload));
-    let node = member.identity.node;
+fn report(joined: &JoinedNode, usage: &Usage, overload: Option<Overload>) {
+    let message = overload.map(|overload| describe(joined, usage, overload));
+    let node = joined.identity.node;
     match &message {
         Some(cause) => tracing::warn!(%node, cause, "this node is overloaded"),
         None => tracing::info!(%node, "this node is no longer overloaded"),
     }
-    member.set_notice("overloaded", message.map(|cause| format!("overloaded: {cause}")));
+    joined.set_notice("overloaded", message.map(|cause| format!("overloaded: {cause}")));
 }
 
-fn describe(member: &Member, usage: &Usage, overload: Overload) -> String {
+fn describe(joined: &JoinedNode, usage: &Usage, overload: Overload) -> String {
     let (resource, remedy) = match overload.resource {
         Resource::Cpu if overload.topic.is_none() => ("its CPUs", "send fewer requests, or add CPUs or nodes"),
         Resource::Cpu => ("its CPUs", "use larger batches, or add CPUs or nodes"),
@@ -118,7 +118,7 @@ fn describe(member: &Member, usage: &Usage, overload: Overload) -> String {
     // A quota for all unauthenticated clients would also limit the quiet ones.
     let quota = if sender.is_some() { "set a quota, " } else { "" };
     let sender = sender.unwrap_or_else(|| overload.origin.to_string());
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let topic = overload.topic.and_then(|topic| state.topic(topic));
     let target = topic.map(|topic| format!(", to topic {}", topic.name)).unwrap_or_default();
     format!(

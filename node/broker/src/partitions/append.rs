@@ -10,7 +10,7 @@ use quorate_cluster_config::{PartitionId, limits};
 use quorate_log_engine::BackgroundBudget;
 use quorate_metadata::{KafkaBatches, KeyedBatches};
 use quorate_node_cluster::{
-    Member,
+    JoinedNode,
     budget::{Claim, ClientBudget, Ticket},
 };
 use quorate_protocol::{ApiError, ErrorCode, KEYS_SINCE, ProduceRequest, ProducerEpoch, is_key};
@@ -81,7 +81,7 @@ pub struct Checked {
 }
 
 /// The transaction of a batch, and the way to its coordinator.
-type Transaction = (Arc<Member>, Arc<TransactionService>, Writer);
+type Transaction = (Arc<JoinedNode>, Arc<TransactionService>, Writer);
 
 /// Waits for memory for batches that must not be rejected for lack of it. Returns `None` as soon as `is_led` returns
 /// false: this node then leads none of their partitions, so no memory is needed and the client must be notified
@@ -108,8 +108,8 @@ pub async fn claim(
 }
 
 /// Returns this node's replica of a partition if it is the leader and can reach a majority.
-fn find_leader(member: &Member, partition: PartitionId) -> Result<Arc<PartitionReplica>, ApiError> {
-    let replica = find_to_change(member, partition)?;
+fn find_leader(joined: &JoinedNode, partition: PartitionId) -> Result<Arc<PartitionReplica>, ApiError> {
+    let replica = find_to_change(joined, partition)?;
     check_leads(&replica, partition)?;
     Ok(replica)
 }
@@ -123,14 +123,14 @@ fn check_leads(replica: &PartitionReplica, partition: PartitionId) -> Result<(),
 }
 
 /// Returns true if this node leads a partition and can reach a majority of its replicas.
-pub fn leads(member: &Member, partition: PartitionId) -> bool {
-    find_leader(member, partition).is_ok()
+pub fn leads(joined: &JoinedNode, partition: PartitionId) -> bool {
+    find_leader(joined, partition).is_ok()
 }
 
 /// Validates a batch as a whole and reserves its memory, from `claimed` if given and otherwise from the client's budget.
 /// All checks that need no waiting happen here.
 pub fn check(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &ClientSession,
     request: ProduceRequest,
     author: Author,
@@ -138,12 +138,12 @@ pub fn check(
     claimed: Option<&mut Claim>,
 ) -> Result<Checked, AppendRejection> {
     let topic = request.topic;
-    check_batch(member, session, request, author, writer, claimed)
-        .inspect_err(|rejection| WriteAudit::new(&session.access, topic, || member.metadata.state()).reject(rejection))
+    check_batch(joined, session, request, author, writer, claimed)
+        .inspect_err(|rejection| WriteAudit::new(&session.access, topic, || joined.metadata.state()).reject(rejection))
 }
 
 fn check_batch(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &ClientSession,
     request: ProduceRequest,
     author: Author,
@@ -151,7 +151,7 @@ fn check_batch(
     claimed: Option<&mut Claim>,
 ) -> Result<Checked, AppendRejection> {
     let partition = PartitionId { topic: request.topic, index: request.partition };
-    let replica = find_leader(member, partition)?;
+    let replica = find_leader(joined, partition)?;
     let batch_limits =
         BatchLimits { batch_bytes_max: limits::BATCH_BYTES_MAX, record_count_max: RECORDS_PER_BATCH_MAX };
     let header = match author {
@@ -166,21 +166,21 @@ fn check_batch(
         let message = "a batch in a transaction must have its producer, and neither an idempotency key nor a condition";
         return Err(ApiError::new(ErrorCode::InvalidRequest, message).into());
     }
-    let transaction = transaction.map(|writer| Box::new((member.clone(), session.broker.transactions.clone(), writer)));
+    let transaction = transaction.map(|writer| Box::new((joined.clone(), session.broker.transactions.clone(), writer)));
     let author = match author {
-        Author::Sdk(version) if is_key(header.producer_id) => Author::Keyed(check_keys(member, version)?),
+        Author::Sdk(version) if is_key(header.producer_id) => Author::Keyed(check_keys(joined, version)?),
         author => author,
     };
-    if member.space.is_low() {
+    if joined.space.is_low() {
         let message = format!(
             "node {} has {} bytes left on its disk and reserves {}; free disk space on it, or trim topics",
-            member.identity.node,
-            member.space.available(),
-            member.space.reserve()
+            joined.identity.node,
+            joined.space.available(),
+            joined.space.reserve()
         );
         return Err(ApiError::new(ErrorCode::DiskFull, message).into());
     }
-    check_followers(member, partition)?;
+    check_followers(joined, partition)?;
     let size = request.batch.len();
     let bytes = match claimed {
         Some(claimed) => claimed.split(size),
@@ -189,12 +189,12 @@ fn check_batch(
     let bytes = bytes.ok_or_else(|| {
         let message = format!(
             "node {} has too many appends in flight for its limit of {} bytes; try again",
-            member.identity.node, member.config.limits.append_bytes_in_flight
+            joined.identity.node, joined.config.limits.append_bytes_in_flight
         );
         ApiError::new(ErrorCode::Overloaded, message)
     })?;
-    member.space.take(size as u64);
-    let rules = TopicRules::of(&member.metadata.state(), partition.topic);
+    joined.space.take(size as u64);
+    let rules = TopicRules::of(&joined.metadata.state(), partition.topic);
     let arrived = Instant::now();
     Ok(Checked {
         partition,
@@ -209,15 +209,15 @@ fn check_batch(
         arrived,
         waited_until: None,
         turn_deadline: arrived + TURN_WAIT_MAX,
-        background: member.replicas.environment().engine.background().clone(),
+        background: joined.replicas.environment().engine.background().clone(),
         term: None,
         transaction,
-        audit: WriteAudit::new(&session.access, partition.topic, || member.metadata.state()),
+        audit: WriteAudit::new(&session.access, partition.topic, || joined.metadata.state()),
     })
 }
 
 /// Checks that a client with this protocol version may append batches with idempotency keys.
-fn check_keys(member: &Member, version: u16) -> Result<KeyedBatches, ApiError> {
+fn check_keys(joined: &JoinedNode, version: u16) -> Result<KeyedBatches, ApiError> {
     if version < KEYS_SINCE {
         let message = format!(
             "producer ids of 2^62 and above are idempotency keys, which require protocol {KEYS_SINCE}; use a newer \
@@ -225,17 +225,17 @@ fn check_keys(member: &Member, version: u16) -> Result<KeyedBatches, ApiError> {
         );
         return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }
-    member.metadata.state().keyed_batches().map_err(|not_yet| errors::below_level(&not_yet))
+    joined.metadata.state().keyed_batches().map_err(|not_yet| errors::below_level(&not_yet))
 }
 
 /// Rejects batches unless a majority of the replicas has enough disk space. A new batch would precede, in the log, the
 /// trim that has to free space.
-fn check_followers(member: &Member, id: PartitionId) -> Result<(), ApiError> {
-    let low = member.peer_statuses.low_on_disk();
+fn check_followers(joined: &JoinedNode, id: PartitionId) -> Result<(), ApiError> {
+    let low = joined.peer_statuses.low_on_disk();
     if low.is_empty() {
         return Ok(());
     }
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let Some(placed) = state.topic(id.topic).and_then(|topic| topic.partitions.get(id.index as usize)) else {
         return Ok(());
     };
@@ -353,10 +353,10 @@ impl Checked {
     }
 
     /// Finds the batch's transaction. Only its first batch in this partition has to ask the coordinator.
-    async fn enlist(&self, (member, service, writer): &Transaction) -> Result<Enlisted, AppendRejection> {
+    async fn enlist(&self, (joined, service, writer): &Transaction) -> Result<Enlisted, AppendRejection> {
         let producer = ProducerEpoch { id: self.header.producer_id, epoch: self.header.producer_epoch };
         let ask = || async move {
-            let enlistment = service.enlist(member, writer, producer, self.partition).await?;
+            let enlistment = service.enlist(joined, writer, producer, self.partition).await?;
             enlistment.map(|enlistment| enlistment.number).map_err(AppendRejection::Transaction)
         };
         match self.replica.enlist(&writer.id, producer.id, producer.epoch, ask).await? {

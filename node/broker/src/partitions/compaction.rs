@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use quorate_cluster_config::{PartitionId, TopicId};
-use quorate_node_cluster::{Member, Unerased};
+use quorate_node_cluster::{JoinedNode, Unerased};
 use quorate_protocol::{
     ApiError, CompactionInfo, CompactionRequest, CompactionTicket, ErasureInfo, ErasureRequest, ErrorCode, PassProgress,
 };
@@ -21,42 +21,42 @@ const METADATA_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Requests a pass over all records of a partition, and records that in the audit log.
 pub async fn compact(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     access: &Access,
     request: CompactionRequest,
     deadline: Instant,
 ) -> Result<CompactionTicket, ApiError> {
     let id = PartitionId { topic: request.topic, index: request.partition };
-    let replica = leading(find_to_change(member, id)?, id)?;
+    let replica = leading(find_to_change(joined, id)?, id)?;
     let failed =
-        |error| access.audit_failure("topic.compact", format!("topic:{}", topic_name(member, id.topic)), error);
-    check_compacted(member, id.topic).await.map_err(failed)?;
-    let audit = PendingAudit::new(|outcome| access.audit_compaction(&member.metadata.state(), id, outcome));
+        |error| access.audit_failure("topic.compact", format!("topic:{}", topic_name(joined, id.topic)), error);
+    check_compacted(joined, id.topic).await.map_err(failed)?;
+    let audit = PendingAudit::new(|outcome| access.audit_compaction(&joined.metadata.state(), id, outcome));
     let requested = match timeout_at(deadline, replica.request_compaction()).await {
         Ok(Ok((index, end_offset))) => Ok(CompactionTicket { index, end_offset }),
         Ok(Err(error)) => Err(errors::of_append(id, &error)),
         Err(_) => Err(errors::timeout("the request for compaction")),
     };
     audit.finish(access::outcome(&requested));
-    member.cleaner.check_now();
+    joined.cleaner.check_now();
     requested
 }
 
 /// Returns the state of compaction in a partition that this node leads.
-pub fn compaction_info(member: &Member, request: CompactionRequest) -> Result<CompactionInfo, ApiError> {
+pub fn compaction_info(joined: &JoinedNode, request: CompactionRequest) -> Result<CompactionInfo, ApiError> {
     let id = PartitionId { topic: request.topic, index: request.partition };
-    Ok(info(member, leading(find(member, id)?, id)?.compaction_status()))
+    Ok(info(joined, leading(find(joined, id)?, id)?.compaction_status()))
 }
 
 /// Returns the progress of a requested pass. Once it is complete, also makes all nodes erase the old entries.
 pub async fn erasure(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     request: ErasureRequest,
     deadline: Instant,
 ) -> Result<ErasureInfo, ApiError> {
     let id = PartitionId { topic: request.topic, index: request.partition };
     let index = request.ticket.index;
-    let replica = leading(find(member, id)?, id)?;
+    let replica = leading(find(joined, id)?, id)?;
     let is_known = |status: &CompactionStatus| status.is_requested || status.served_index >= index;
     let mut status = replica.compaction_status();
     if !is_known(&status) {
@@ -71,7 +71,7 @@ pub async fn erasure(
     }
     let is_compacted = status.served_index >= index;
     if let Some(offset) = status.undecodable_at.filter(|_| is_compacted) {
-        let name = topic_name(member, id.topic);
+        let name = topic_name(joined, id.topic);
         let partition = id.index;
         let next = offset + 1;
         let message = format!(
@@ -83,17 +83,17 @@ pub async fn erasure(
     }
     let young_from = Some(status.clean_to).filter(|clean_to| is_compacted && *clean_to < request.ticket.end_offset);
     let Unerased { pending, unreachable, failure } = if is_compacted {
-        member.erase(id, status.purge_index).await
+        joined.erase(id, status.purge_index).await
     } else {
         // After a change of the policy, the request would never be served.
-        check_compacted(member, id.topic).await?;
-        member.all_unerased()
+        check_compacted(joined, id.topic).await?;
+        joined.all_unerased()
     };
     if is_compacted && pending.len() > unreachable.len() {
         // In an idle partition, a follower may not know yet that the pass is committed.
         replica.raft().heartbeat().await;
     }
-    let mut compaction = info(member, status);
+    let mut compaction = info(joined, status);
     if is_compacted {
         compaction.failure = failure;
     }
@@ -105,15 +105,15 @@ fn leading(replica: Arc<PartitionReplica>, id: PartitionId) -> Result<Arc<Partit
     Ok(replica)
 }
 
-async fn check_compacted(member: &Arc<Member>, topic: TopicId) -> Result<(), ApiError> {
-    if !member.metadata.state().topic_options(topic).is_compacted() {
+async fn check_compacted(joined: &Arc<JoinedNode>, topic: TopicId) -> Result<(), ApiError> {
+    if !joined.metadata.state().topic_options(topic).is_compacted() {
         // The client may have changed the policy a moment ago, through another node.
-        member.refresh_metadata(METADATA_TIMEOUT).await;
+        joined.refresh_metadata(METADATA_TIMEOUT).await;
     }
-    if member.metadata.state().topic_options(topic).is_compacted() {
+    if joined.metadata.state().topic_options(topic).is_compacted() {
         return Ok(());
     }
-    let name = topic_name(member, topic);
+    let name = topic_name(joined, topic);
     let message = format!(
         "topic {name} is not compacted; to keep only the last record of each key, run `quorate topic alter {name} \
          --config cleanup.policy=compact`"
@@ -121,11 +121,11 @@ async fn check_compacted(member: &Arc<Member>, topic: TopicId) -> Result<(), Api
     Err(ApiError::new(ErrorCode::InvalidRequest, message))
 }
 
-fn topic_name(member: &Member, topic: TopicId) -> String {
-    member.metadata.state().topic(topic).map_or_else(|| topic.to_string(), |row| row.name.to_string())
+fn topic_name(joined: &JoinedNode, topic: TopicId) -> String {
+    joined.metadata.state().topic(topic).map_or_else(|| topic.to_string(), |row| row.name.to_string())
 }
 
-fn info(member: &Member, status: CompactionStatus) -> CompactionInfo {
+fn info(joined: &JoinedNode, status: CompactionStatus) -> CompactionInfo {
     CompactionInfo {
         clean_to: status.clean_to,
         clean_bytes: status.clean_bytes,
@@ -133,7 +133,7 @@ fn info(member: &Member, status: CompactionStatus) -> CompactionInfo {
         last_pass_ms: status.last_pass_ms,
         pass: status.progress.map(|(read_bytes, total_bytes)| PassProgress { read_bytes, total_bytes }),
         is_due: status.is_requested || status.due_for.is_some(),
-        is_overdue: member.is_compaction_overdue(&status),
+        is_overdue: joined.is_compaction_overdue(&status),
         failure: status.failure,
     }
 }

@@ -3,22 +3,22 @@
 use std::sync::Arc;
 
 use quorate_cluster_config::limits::FETCH_WAIT_MAX;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{ApiError, ErrorCode, PartitionCountRequest};
 use tokio::time::Instant;
 
 /// Returns the topic's partition count once it differs from the client's, or when the wait times out. Each waiting
 /// request costs one lookup per metadata change.
 pub async fn partition_count(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     request: PartitionCountRequest,
     deadline: Instant,
 ) -> Result<u32, ApiError> {
     let until = deadline.min(Instant::now() + request.max_wait.min(FETCH_WAIT_MAX));
-    let mut applied = member.metadata.applied_end();
+    let mut applied = joined.metadata.applied_end();
     loop {
         applied.borrow_and_update();
-        let state = member.metadata.state();
+        let state = joined.metadata.state();
         let topic = state.topic(request.topic).ok_or_else(|| {
             let id = request.topic;
             match state.was_deleted(id) {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use quorate_cluster_config::{TopicId, limits};
 use quorate_metadata::TopicAccess;
 use quorate_node_cluster::{
-    Member,
+    JoinedNode,
     budget::{Claim, ClientBudget},
 };
 use quorate_protocol::{ApiError, ErrorCode};
@@ -25,7 +25,7 @@ use crate::{access::Requirement, session::ClientSession};
 #[derive(Debug)]
 pub struct FetchScope<'a> {
     session: &'a ClientSession,
-    member: &'a Member,
+    joined: &'a JoinedNode,
     budget: ClientBudget,
     bytes_max: usize,
     until: Instant,
@@ -47,10 +47,10 @@ impl ReadPermit<'_> {
 impl<'a> FetchScope<'a> {
     /// Begins a request. Its size and its wait are reduced to the node's limits and the user's quota.
     #[must_use]
-    pub fn new(session: &'a ClientSession, member: &'a Member, max_bytes: usize, max_wait: Duration) -> Self {
+    pub fn new(session: &'a ClientSession, joined: &'a JoinedNode, max_bytes: usize, max_wait: Duration) -> Self {
         Self {
             session,
-            member,
+            joined,
             budget: session.fetch_budget(),
             bytes_max: session.account.fetch_bytes_max(max_bytes).clamp(1, limits::FETCH_BYTES_MAX),
             until: Instant::now() + max_wait.min(limits::FETCH_WAIT_MAX),
@@ -59,13 +59,13 @@ impl<'a> FetchScope<'a> {
 
     /// Like [`new`](Self::new), but rejects a size outside the limits.
     pub fn strict(session: &'a ClientSession, max_bytes: u32, max_wait: Duration) -> Result<Self, ApiError> {
-        let member = session.member()?;
+        let joined = session.joined()?;
         let bytes_max = session.account.fetch_bytes_max(max_bytes as usize);
         if !(1..=limits::FETCH_BYTES_MAX).contains(&bytes_max) {
             let message = format!("max_bytes is {bytes_max}; it must be between 1 and {}", limits::FETCH_BYTES_MAX);
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }
-        Ok(Self::new(session, member, bytes_max, max_wait))
+        Ok(Self::new(session, joined, bytes_max, max_wait))
     }
 
     /// Ends the wait for records at the deadline of the request, if that is earlier.
@@ -89,7 +89,7 @@ impl<'a> FetchScope<'a> {
     /// Checks that the client may read a topic now. Call this after the last wait, once for each topic.
     pub fn permit(&self, topic: TopicId) -> Result<ReadPermit<'a>, ApiError> {
         let requirement = Requirement::Topic { id: topic, named: None, access: TopicAccess::Read };
-        self.session.access.check(&self.member.metadata.state(), requirement)?;
+        self.session.access.check(&self.joined.metadata.state(), requirement)?;
         Ok(ReadPermit(self.session))
     }
 
@@ -133,7 +133,7 @@ impl<'a> FetchScope<'a> {
     pub(crate) fn overloaded(&self) -> ApiError {
         let message = format!(
             "node {} has reached its limit of {} bytes of fetched records that clients have not read yet; try again",
-            self.member.identity.node, self.member.config.limits.fetch_bytes_in_flight
+            self.joined.identity.node, self.joined.config.limits.fetch_bytes_in_flight
         );
         ApiError::new(ErrorCode::Overloaded, message)
     }

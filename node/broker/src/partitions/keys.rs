@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use quorate_cluster_config::PartitionId;
-use quorate_node_cluster::{Member, peers::KeyPlacement};
+use quorate_node_cluster::{JoinedNode, peers::KeyPlacement};
 use quorate_protocol::{ApiError, ErrorCode};
 use quorate_raft::PartitionReplica;
 
@@ -14,8 +14,8 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) const SHOWN_KEY_BYTES_MAX: usize = 256;
 
 /// Fails if a key of an indexed topic may have records outside its partition.
-pub(crate) async fn reject_misplaced(member: &Member, id: PartitionId, partitions: u32) -> Result<(), ApiError> {
-    match if partitions > 1 { member.key_placement(id.topic).await } else { KeyPlacement::Correct } {
+pub(crate) async fn reject_misplaced(joined: &JoinedNode, id: PartitionId, partitions: u32) -> Result<(), ApiError> {
+    match if partitions > 1 { joined.key_placement(id.topic).await } else { KeyPlacement::Correct } {
         KeyPlacement::Correct => Ok(()),
         KeyPlacement::Indexing => Err(ApiError::new(ErrorCode::NotReady, "the key index is being built; try again")),
         KeyPlacement::Misplaced { partition: PartitionId { index, .. }, offset } => {
@@ -48,13 +48,13 @@ pub(crate) async fn too_slow(
 }
 
 /// Returns the partition count of a topic that must have a key index.
-pub(crate) async fn require_index(member: &Arc<Member>, id: PartitionId) -> Result<u32, ApiError> {
+pub(crate) async fn require_index(joined: &Arc<JoinedNode>, id: PartitionId) -> Result<u32, ApiError> {
     // The option may have been set through another node just now.
-    if member.indexed_partitions(id).is_none() {
-        member.refresh_metadata(REFRESH_TIMEOUT).await;
+    if joined.indexed_partitions(id).is_none() {
+        joined.refresh_metadata(REFRESH_TIMEOUT).await;
     }
-    member.indexed_partitions(id).ok_or_else(|| {
-        let state = member.metadata.state();
+    joined.indexed_partitions(id).ok_or_else(|| {
+        let state = joined.metadata.state();
         let name = state.topic(id.topic).map_or_else(|| id.topic.to_string(), |topic| topic.name.to_string());
         let message = format!("topic {name} has no key index; add one with `quorate topic alter {name} --index-keys`");
         ApiError::new(ErrorCode::InvalidRequest, message)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_cluster_config::PartitionId;
 use quorate_log_engine::{Frame, RecordTime, TimedRecord};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{
     ARRIVAL_TIMES_MAX, ApiError, ArrivalRequest, ArrivalTimesRequest, ErrorCode, OffsetQuery, OffsetsRequest,
     OffsetsResponse, OpenTransaction, PartitionTransactions, ProducerEpoch, Tiers, TimestampRequest,
@@ -28,23 +28,23 @@ const ARRIVAL_LOOKUP_BYTES: usize = 8 << 20;
 
 /// Finds a record by its timestamp.
 pub async fn record_at(
-    member: &Member,
+    joined: &JoinedNode,
     id: PartitionId,
     wanted: RecordTime,
     deadline: Instant,
 ) -> Result<Option<TimedRecord>, ApiError> {
-    let replica = find(member, id)?;
+    let replica = find(joined, id)?;
     with_deadline(id, replica.record_at(wanted), deadline).await
 }
 
 /// Finds the end offset of a leader epoch.
 pub async fn end_of_epoch(
-    member: &Member,
+    joined: &JoinedNode,
     id: PartitionId,
     epoch: u64,
     deadline: Instant,
 ) -> Result<EpochEnd, ApiError> {
-    let replica = find(member, id)?;
+    let replica = find(joined, id)?;
     with_deadline(id, replica.end_of_epoch(epoch), deadline).await
 }
 
@@ -61,12 +61,12 @@ async fn with_deadline<T>(
 
 /// Looks up the first offset, the end offset or the offset at a time.
 pub async fn offsets(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     request: OffsetsRequest,
     deadline: Instant,
 ) -> Result<OffsetsResponse, ApiError> {
     let id = PartitionId { topic: request.topic, index: request.partition };
-    let replica = find(member, id)?;
+    let replica = find(joined, id)?;
     replica.check_leader().map_err(|error| errors::of_proposal(id, &error))?;
     let offset = match request.query {
         OffsetQuery::First => replica.log_start_offset(),
@@ -80,32 +80,32 @@ pub async fn offsets(
 }
 
 /// Looks up the first retained offset on the leader's disk, and the last one that is tiered.
-pub fn tiers(member: &Member, id: PartitionId) -> Result<(u64, Option<u64>), ApiError> {
-    let replica = find(member, id)?;
+pub fn tiers(joined: &JoinedNode, id: PartitionId) -> Result<(u64, Option<u64>), ApiError> {
+    let replica = find(joined, id)?;
     replica.check_leader().map_err(|error| errors::of_proposal(id, &error))?;
     Ok(replica.tiers())
 }
 
 /// Looks up the offset of the first record with a timestamp at or after a time, or else the end offset.
 pub async fn offset_at_timestamp(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     TimestampRequest { topic, partition, ms }: TimestampRequest,
     deadline: Instant,
 ) -> Result<OffsetsResponse, ApiError> {
     // Read first: a later end could lie beyond a matching record that is appended during the lookup.
-    let end = offsets(member, OffsetsRequest { topic, partition, query: OffsetQuery::Last }, deadline).await?;
-    let found = record_at(member, PartitionId { topic, index: partition }, RecordTime::From(ms), deadline).await?;
+    let end = offsets(joined, OffsetsRequest { topic, partition, query: OffsetQuery::Last }, deadline).await?;
+    let found = record_at(joined, PartitionId { topic, index: partition }, RecordTime::From(ms), deadline).await?;
     Ok(found.map_or(end, |record| OffsetsResponse { offset: record.offset }))
 }
 
 /// Looks up the time at which the leader received the first record from an offset on. Returns `None` if there is none.
 pub async fn arrival_time(
-    member: &Member,
+    joined: &JoinedNode,
     ArrivalRequest { topic, partition, offset }: ArrivalRequest,
     deadline: Instant,
 ) -> Result<Option<i64>, ApiError> {
     let id = PartitionId { topic, index: partition };
-    let replica = find(member, id)?;
+    let replica = find(joined, id)?;
     replica.check_leader().map_err(|error| errors::of_proposal(id, &error))?;
     let read = async {
         let first = offset.max(replica.log_start_offset());
@@ -122,7 +122,7 @@ pub async fn arrival_time(
 
 /// Looks up the arrival times of the first records of the request: as many as a bounded amount of reading finds.
 pub async fn arrival_times(
-    member: &Member,
+    joined: &JoinedNode,
     ArrivalTimesRequest { partition: id, offsets, .. }: ArrivalTimesRequest,
     deadline: Instant,
 ) -> Result<Vec<Option<i64>>, ApiError> {
@@ -130,7 +130,7 @@ pub async fn arrival_times(
         let message = format!("a request must have at most {ARRIVAL_TIMES_MAX} offsets, in ascending order");
         return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }
-    let replica = find(member, id)?;
+    let replica = find(joined, id)?;
     replica.check_leader().map_err(|error| errors::of_proposal(id, &error))?;
     // A new leader may not know yet that a record is committed.
     if offsets.last() >= Some(&replica.high_watermark()) {
@@ -171,11 +171,11 @@ fn arrivals_in(batches: &[Frame], offsets: &[u64]) -> Vec<Option<i64>> {
 
 /// Looks up the last stable offset and the open transactions. They cover all appends and commits acknowledged before.
 pub async fn transactions(
-    member: &Member,
+    joined: &JoinedNode,
     id: PartitionId,
     deadline: Instant,
 ) -> Result<PartitionTransactions, ApiError> {
-    let replica = find(member, id)?;
+    let replica = find(joined, id)?;
     confirmed_end(&replica, id, deadline).await?;
     // Read in this order, so that the last stable offset is not beyond the end.
     let last_stable_offset = replica.stable_end();
@@ -188,8 +188,8 @@ pub async fn transactions(
 }
 
 /// Lists the transactions whose outcome a recovery from this node's replica would lack. It needs no leader.
-pub fn replica_transactions(member: &Member, id: PartitionId) -> Result<Vec<OpenTransaction>, ApiError> {
-    Ok(find(member, id)?.unmarked_transactions().iter().map(describe).collect())
+pub fn replica_transactions(joined: &JoinedNode, id: PartitionId) -> Result<Vec<OpenTransaction>, ApiError> {
+    Ok(find(joined, id)?.unmarked_transactions().iter().map(describe).collect())
 }
 
 fn describe(open: &quorate_raft::OpenTransaction) -> OpenTransaction {
@@ -198,16 +198,20 @@ fn describe(open: &quorate_raft::OpenTransaction) -> OpenTransaction {
 }
 
 /// Returns the part of a partition that has left the leader's disk.
-pub async fn archived_part(member: &Member, id: PartitionId, deadline: Instant) -> Result<Tiers, ApiError> {
-    let replica = find(member, id)?;
+pub async fn archived_part(joined: &JoinedNode, id: PartitionId, deadline: Instant) -> Result<Tiers, ApiError> {
+    let replica = find(joined, id)?;
     confirmed_end(&replica, id, deadline).await?;
     let bytes = timeout_at(deadline, replica.released_bytes()).await.ok().and_then(Result::ok);
     Ok(Tiers::new(replica.tiers().0, bytes))
 }
 
 /// Lists the producers that a partition knows.
-pub async fn producers(member: &Member, id: PartitionId, deadline: Instant) -> Result<Vec<ProducerStatus>, ApiError> {
-    let replica = find(member, id)?;
+pub async fn producers(
+    joined: &JoinedNode,
+    id: PartitionId,
+    deadline: Instant,
+) -> Result<Vec<ProducerStatus>, ApiError> {
+    let replica = find(joined, id)?;
     confirmed_end(&replica, id, deadline).await?;
     Ok(replica.producers())
 }

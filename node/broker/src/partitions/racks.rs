@@ -5,7 +5,7 @@
 
 use quorate_cluster_config::{NodeId, PartitionId};
 use quorate_metadata::Assignment;
-use quorate_node_cluster::{ClusterView, Member, peers::ReplicaStatus};
+use quorate_node_cluster::{ClusterView, JoinedNode, peers::ReplicaStatus};
 use quorate_protocol::ReplicaRole;
 
 /// The replicas as this node sees them, for one request of a client in a rack.
@@ -32,23 +32,23 @@ pub struct LocalFollower {
 
 impl RackView {
     /// Returns `None` if the rack has no node that could serve the client.
-    pub fn new(member: &Member, rack: &str, is_reachable: impl Fn(NodeId) -> bool) -> Option<Self> {
-        let state = member.metadata.state();
+    pub fn new(joined: &JoinedNode, rack: &str, is_reachable: impl Fn(NodeId) -> bool) -> Option<Self> {
+        let state = joined.metadata.state();
         let in_rack = state.nodes().filter(|node| node.place.rack.as_ref().is_some_and(|own| own.as_str() == rack));
         let staying = in_rack.filter(|node| !node.drained && node.leaving.is_none()).map(|node| node.id);
         let nearby: Vec<NodeId> = staying.filter(|node| is_reachable(*node)).collect();
-        (!nearby.is_empty()).then(|| Self::of(member, nearby))
+        (!nearby.is_empty()).then(|| Self::of(joined, nearby))
     }
 
     /// Returns the view for a client that reads this node's own replicas, in whichever rack.
-    pub fn of_this_node(member: &Member) -> Self {
-        Self::of(member, vec![member.identity.node])
+    pub fn of_this_node(joined: &JoinedNode) -> Self {
+        Self::of(joined, vec![joined.identity.node])
     }
 
-    fn of(member: &Member, nearby: Vec<NodeId>) -> Self {
+    fn of(joined: &JoinedNode, nearby: Vec<NodeId>) -> Self {
         // A follower counts as in sync only if it learns soon what is committed.
-        member.record_follower_read();
-        Self { us: member.identity.node, view: member.view(), nearby }
+        joined.record_follower_read();
+        Self { us: joined.identity.node, view: joined.view(), nearby }
     }
 
     /// Returns the follower from which the client should read at `offset`, instead of the leader on this node.

@@ -12,7 +12,7 @@ use futures::{
 };
 use quorate_cluster_config::PartitionId;
 use quorate_log_engine::{Frame, FrameKind};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{
     APPEND_TIMES_SINCE, ApiError, CompactedRange, ErrorCode, Isolation, ServeFrom, TRANSACTIONS_SINCE,
 };
@@ -37,7 +37,7 @@ pub type Delay = Shared<BoxFuture<'static, Result<(), ApiError>>>;
 /// responds.
 #[derive(Debug)]
 pub struct PartitionReader {
-    member: Weak<Member>,
+    joined: Weak<JoinedNode>,
     replica: Arc<PartitionReplica>,
     id: PartitionId,
     offset: u64,
@@ -90,12 +90,17 @@ impl PartitionReader {
     ///
     /// # Errors
     /// If the partition does not exist, or has no running replica here.
-    pub fn open(member: &Arc<Member>, id: PartitionId, offset: u64, serve_from: ServeFrom) -> Result<Self, ApiError> {
-        let replica = find(member, id)?;
+    pub fn open(
+        joined: &Arc<JoinedNode>,
+        id: PartitionId,
+        offset: u64,
+        serve_from: ServeFrom,
+    ) -> Result<Self, ApiError> {
+        let replica = find(joined, id)?;
         let gaps = Gaps::Filled;
         let isolation = Isolation::Committed;
         Ok(Self {
-            member: Arc::downgrade(member),
+            joined: Arc::downgrade(joined),
             replica,
             id,
             offset,
@@ -190,11 +195,11 @@ impl PartitionReader {
         match (self.replica.check_leader(), self.serve_from) {
             (Ok(()), _) => {}
             (Err(ProposeError::NotLeader { .. }), ServeFrom::AnyReplica) => {
-                self.member.upgrade().inspect(|member| member.record_follower_read());
+                self.joined.upgrade().inspect(|joined| joined.record_follower_read());
             }
             (Err(error), _) => {
                 // A deletion or a move during the wait stops the replica, which is not a failure of its disk.
-                self.member.upgrade().map(|member| find(&member, self.id)).transpose()?;
+                self.joined.upgrade().map(|joined| find(&joined, self.id)).transpose()?;
                 return Err(errors::of_proposal(self.id, &error));
             }
         }

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use quorate_cluster_config::PartitionId;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{ApiError, ErrorCode, TrimRequest, TrimResponse};
 use tokio::time::Instant;
 
@@ -27,36 +27,36 @@ pub enum Trimmable {
 
 /// Deletes the records before an offset, and records that in the audit log.
 pub async fn trim(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     access: &Access,
     request: TrimRequest,
     trimmable: Trimmable,
     deadline: Instant,
 ) -> Result<TrimResponse, ApiError> {
     let id = PartitionId { topic: request.topic, index: request.partition };
-    let audit = PendingAudit::new(|outcome| access.audit_trim(&member.metadata.state(), id, request.before, outcome));
-    let trimmed = trim_partition(member, id, request.before, trimmable, deadline).await;
+    let audit = PendingAudit::new(|outcome| access.audit_trim(&joined.metadata.state(), id, request.before, outcome));
+    let trimmed = trim_partition(joined, id, request.before, trimmable, deadline).await;
     audit.finish(access::outcome(&trimmed));
     trimmed
 }
 
 async fn trim_partition(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     id: PartitionId,
     before: u64,
     trimmable: Trimmable,
     deadline: Instant,
 ) -> Result<TrimResponse, ApiError> {
-    let replica = find_to_change(member, id)?;
+    let replica = find_to_change(joined, id)?;
     replica.check_leader().map_err(|error| errors::of_proposal(id, &error))?;
     // The topic may have been protected through another node. But the metadata group may need a trim to get disk space.
     let half = deadline.saturating_duration_since(Instant::now()) / 2;
-    let is_current = tokio::time::timeout(half, member.refresh_metadata(REFRESH_TIMEOUT)).await.unwrap_or(false);
-    if !is_current && !member.knows_full_disk() {
+    let is_current = tokio::time::timeout(half, joined.refresh_metadata(REFRESH_TIMEOUT)).await.unwrap_or(false);
+    if !is_current && !joined.knows_full_disk() {
         let message = "cannot check whether the topic is protected, because the metadata leader does not respond; see `quorate cluster health`";
         return Err(ApiError::new(ErrorCode::NotReady, message));
     }
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     if let Some(topic) = state.topic(id.topic) {
         let checked = state.topic_options(id.topic).check_unprotected(&topic.name, "trim it");
         checked.map_err(|message| ApiError::new(ErrorCode::InvalidRequest, message))?;

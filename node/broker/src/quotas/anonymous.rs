@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::HashMap, net::IpAddr, sync::Arc, time::Dura
 use futures::future::join_all;
 use parking_lot::Mutex;
 use quorate_metadata::Identity;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{AnonymousClient, AnonymousClients, ClientProtocol};
 use quorate_raft::WallClock;
 use tokio::time::{Instant, timeout};
@@ -89,19 +89,19 @@ impl Drop for AnonymousConnection {
 }
 
 /// Returns the unauthenticated clients that have connected to this node.
-pub fn anonymous_clients(member: &Member, usage: &Usage) -> Vec<AnonymousClient> {
-    usage.anonymous.list(member.clock.now_ms())
+pub fn anonymous_clients(joined: &JoinedNode, usage: &Usage) -> Vec<AnonymousClient> {
+    usage.anonymous.list(joined.clock.now_ms())
 }
 
 /// Returns the unauthenticated clients that have connected to any node.
-pub(crate) async fn all_anonymous_clients(member: &Arc<Member>, usage: &Usage) -> AnonymousClients {
-    let others = member.directory.nodes().into_iter().filter(|node| *node != member.identity.node);
+pub(crate) async fn all_anonymous_clients(joined: &Arc<JoinedNode>, usage: &Usage) -> AnonymousClients {
+    let others = joined.directory.nodes().into_iter().filter(|node| *node != joined.identity.node);
     let queries = others.map(|node| async move {
-        let limit = member.delays.extended(CALL_TIMEOUT);
-        let query = timeout(limit, member.rpc.anonymous_clients(node, limit));
+        let limit = joined.delays.extended(CALL_TIMEOUT);
+        let query = timeout(limit, joined.rpc.anonymous_clients(node, limit));
         (node, query.await.ok().flatten())
     });
-    let mut clients = anonymous_clients(member, usage);
+    let mut clients = anonymous_clients(joined, usage);
     let mut silent = Vec::new();
     for (node, response) in join_all(queries).await {
         match response {

@@ -34,7 +34,7 @@ impl ClientSession {
     /// If that user has too many connections. When the node has no free slot, only authenticated administrators are
     /// admitted.
     pub fn admit_as(&mut self, who: Identity) -> Result<AdmissionGuard, AdmissionError> {
-        let state = self.broker.cluster.member().map(|member| member.metadata.state()).unwrap_or_default();
+        let state = self.broker.cluster.joined().map(|joined| joined.metadata.state()).unwrap_or_default();
         let identity = &who;
         let account = self.broker.usage.account(identity, &state);
         let connected = account.clone().connect(&state).map_err(|QuotaReached(most)| AdmissionError::Quota(most))?;

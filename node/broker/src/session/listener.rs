@@ -4,7 +4,7 @@ use std::{net::SocketAddr, sync::Arc};
 
 use quorate_cluster_config::{Address, ListenerConfig, Name, NodeId};
 use quorate_metadata::Identity;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::NodeInfo;
 
 use crate::{Broker, caller::Caller, limits::ConnectionTable};
@@ -53,25 +53,25 @@ impl ClientListener {
 
     /// Returns a node's address for clients of this listener, or `None` if the node has no listener with this name or
     /// has not advertised it.
-    fn address(&self, member: &Member, node: &NodeInfo) -> Option<Address> {
+    fn address(&self, joined: &JoinedNode, node: &NodeInfo) -> Option<Address> {
         match self {
             Self::First | Self::Owner => Some(node.client_address.clone()),
-            Self::Further(listener) => member.listener_address(node.id, &listener.name),
+            Self::Further(listener) => joined.listener_address(node.id, &listener.name),
         }
     }
 
     /// Returns true if clients of this listener can reach a node.
-    pub fn reaches(&self, member: &Member, node: NodeId) -> bool {
+    pub fn reaches(&self, joined: &JoinedNode, node: NodeId) -> bool {
         match self {
             Self::First | Self::Owner => true,
-            Self::Further(listener) => member.listener_address(node, &listener.name).is_some(),
+            Self::Further(listener) => joined.listener_address(node, &listener.name).is_some(),
         }
     }
 
     /// Returns the nodes that clients of this listener can reach, with their addresses on this listener. Other nodes
     /// are omitted, because topics may have different names on a different listener.
-    pub fn reachable(&self, member: &Member, mut nodes: Vec<NodeInfo>) -> Vec<NodeInfo> {
-        nodes.retain_mut(|node| match self.address(member, node) {
+    pub fn reachable(&self, joined: &JoinedNode, mut nodes: Vec<NodeInfo>) -> Vec<NodeInfo> {
+        nodes.retain_mut(|node| match self.address(joined, node) {
             Some(address) => {
                 node.client_address = address;
                 true
@@ -83,13 +83,13 @@ impl ClientListener {
 
     /// Sets each node's address to the one for clients of this listener. A node without such a listener keeps its
     /// primary address.
-    pub async fn readdress(&self, member: &Member, nodes: &mut [NodeInfo]) {
+    pub async fn readdress(&self, joined: &JoinedNode, nodes: &mut [NodeInfo]) {
         if !matches!(self, Self::Further(_)) {
             return;
         }
-        member.meet_others().await;
+        joined.meet_others().await;
         for node in nodes {
-            if let Some(address) = self.address(member, node) {
+            if let Some(address) = self.address(joined, node) {
                 node.client_address = address;
             }
         }

@@ -14,7 +14,7 @@ use std::{
 use quorate_cluster_config::PartitionId;
 use quorate_metadata::Identity;
 use quorate_node_cluster::{
-    Member,
+    JoinedNode,
     budget::{ClientBudget, Flow, Origin, Ticket},
 };
 use quorate_protocol::{ApiError, ClientProtocol};
@@ -92,8 +92,8 @@ impl ClientSession {
     ///
     /// # Errors
     /// `NotReady` until the node knows the permissions of this client.
-    pub fn member(&self) -> Result<&Arc<Member>, ApiError> {
-        self.caller.member(&self.broker.cluster).ok_or_else(errors::not_ready)
+    pub fn joined(&self) -> Result<&Arc<JoinedNode>, ApiError> {
+        self.caller.joined(&self.broker.cluster).ok_or_else(errors::not_ready)
     }
 
     /// Returns true if the client must authenticate before it can send requests. A node that is not ready does not know
@@ -101,7 +101,7 @@ impl ClientSession {
     #[must_use]
     pub fn needs_login(&self) -> bool {
         self.caller.who == Identity::Anonymous
-            && self.member().is_ok_and(|member| !allows_anonymous(&member.metadata.state()))
+            && self.joined().is_ok_and(|joined| !allows_anonymous(&joined.metadata.state()))
     }
 
     /// Queues a request other than an append, as soon as it has been read.

@@ -11,7 +11,7 @@ use quorate_cluster_config::{PartitionId, TransactionalId};
 use quorate_coordinator::{
     Arrival, Circumstances, Operation, Reply, Topics, TransactionCoordinator, TransactionRefusal,
 };
-use quorate_node_cluster::{Member, every};
+use quorate_node_cluster::{JoinedNode, every};
 use quorate_protocol::{ApiError, ErrorCode};
 use tokio::{
     sync::{mpsc, oneshot},
@@ -69,7 +69,7 @@ struct Actor {
 /// Runs the coordinator until the node stops.
 pub(super) async fn run(
     service: Weak<TransactionService>,
-    member: Weak<Member>,
+    joined: Weak<JoinedNode>,
     partition: PartitionId,
     mut queue: mpsc::Receiver<Job>,
 ) {
@@ -90,7 +90,7 @@ pub(super) async fn run(
             _ = ticks.tick() => true,
             count = queue.recv_many(&mut jobs, JOBS_PER_TURN_MAX) => if count == 0 { return } else { false },
         };
-        let Some((service, member)) = service.upgrade().zip(member.upgrade()) else { return };
+        let Some((service, joined)) = service.upgrade().zip(joined.upgrade()) else { return };
         let mut requests = Vec::new();
         let mut responders = Vec::new();
         let mut queries = Vec::new();
@@ -104,14 +104,14 @@ pub(super) async fn run(
             }
         }
         let turn = async {
-            let decisions = actor.decide(&service, &member, &requests, is_tick).await?;
-            actor.send_markers(&service, &member);
+            let decisions = actor.decide(&service, &joined, &requests, is_tick).await?;
+            actor.send_markers(&service, &joined);
             for ((request, decision), responder) in requests.iter().zip(decisions).zip(responders.drain(..)) {
                 actor.respond(&request.id, decision, responder);
             }
             queries.drain(..).for_each(|query| query(Ok(&actor.rows.state)));
-            let now_ms = member.replicas.environment().clock.now_ms();
-            actor.rows.rewrite(&*find_led(&member, partition)?, partition, |state| state.snapshot(), now_ms).await
+            let now_ms = joined.replicas.environment().clock.now_ms();
+            actor.rows.rewrite(&*find_led(&joined, partition)?, partition, |state| state.snapshot(), now_ms).await
         };
         if let Err(error) = turn.await {
             // A decision may have been written, so the error must not claim that nothing has changed.
@@ -141,12 +141,12 @@ impl Actor {
     async fn decide(
         &mut self,
         service: &Arc<TransactionService>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         requests: &[Request],
         is_tick: bool,
     ) -> Result<Vec<Decision>, ApiError> {
         let coordinator = self.partition;
-        let replica = find_led(member, self.partition)?;
+        let replica = find_led(joined, self.partition)?;
         let must_read = self.term != replica.term() || !self.rows.seem_current(&replica);
         if must_read {
             self.term = replica.term();
@@ -155,7 +155,7 @@ impl Actor {
             self.rows.state.connections.restart(next_event());
         }
         let state = &mut self.rows.state;
-        let topics = KnownTopics::of(member);
+        let topics = KnownTopics::of(joined);
         if must_read && state.follow_recoveries(coordinator, &topics) {
             tracing::warn!(%coordinator, "a recovered transaction coordinator has fenced all its producers");
         }
@@ -178,7 +178,7 @@ impl Actor {
         #[cfg(feature = "planted-bugs")]
         if quorate_planted_bugs::PlantedBug::MarkerBeforeDecision.is_planted() {
             for decided in state.clone().take_decided() {
-                service.clone().deliver(member.clone(), decided).await;
+                service.clone().deliver(joined.clone(), decided).await;
             }
         }
         // A busy producer's next transaction saves the completion of its last one.
@@ -202,9 +202,9 @@ impl Actor {
         Ok(decisions)
     }
 
-    fn send_markers(&mut self, service: &Arc<TransactionService>, member: &Arc<Member>) {
+    fn send_markers(&mut self, service: &Arc<TransactionService>, joined: &Arc<JoinedNode>) {
         for decided in self.rows.state.take_decided() {
-            self.deliveries.spawn(service.clone().deliver(member.clone(), decided));
+            self.deliveries.spawn(service.clone().deliver(joined.clone(), decided));
         }
     }
 

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use quorate_cluster_config::{NodeId, PartitionId, PartitionIndex, TopicName, limits::PARTITIONS_MAX};
 use quorate_coordinator::{Decided, Enlistment, Operation, Reply, TransactionRefusal};
-use quorate_node_cluster::{Member, peers::PeerFailure};
+use quorate_node_cluster::{JoinedNode, peers::PeerFailure};
 use quorate_protocol::{ApiError, ErrorCode, ProducerEpoch, decode, encode, transaction_coordinator_of};
 use quorate_raft::Marker;
 use serde::{Deserialize, Serialize};
@@ -64,15 +64,15 @@ impl TransactionService {
     /// Asks the coordinator for the open transaction of a producer, of which `participant` is then a saved part.
     pub(crate) async fn enlist(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         writer: &Writer,
         producer: ProducerEpoch,
         participant: PartitionId,
     ) -> Result<Result<Enlistment, TransactionRefusal>, ApiError> {
-        let coordinator = coordinator(member, transaction_coordinator_of(&writer.id))?;
+        let coordinator = coordinator(joined, transaction_coordinator_of(&writer.id))?;
         let attempts = async {
             for pause in pauses() {
-                match self.ask_leader(member, coordinator, Request::Enlist(writer.clone(), producer, participant)).await
+                match self.ask_leader(joined, coordinator, Request::Enlist(writer.clone(), producer, participant)).await
                 {
                     Ok(Response::Enlisted(enlisted)) => return Some(enlisted),
                     _ => sleep(pause).await,
@@ -83,26 +83,26 @@ impl TransactionService {
         // Nothing was written for the producer, whatever the coordinator has saved.
         let unreachable =
             || ApiError::new(ErrorCode::Overloaded, "the coordinator of the transaction is unavailable; try again");
-        timeout(member.delays.extended(ENLIST_TIMEOUT), attempts).await.ok().flatten().ok_or_else(unreachable)
+        timeout(joined.delays.extended(ENLIST_TIMEOUT), attempts).await.ok().flatten().ok_or_else(unreachable)
     }
 
     /// Sends the markers of a transaction, with one request to each node, until all are committed. Returns its number.
-    pub(super) async fn deliver(self: Arc<Self>, member: Arc<Member>, decided: Decided) -> u64 {
+    pub(super) async fn deliver(self: Arc<Self>, joined: Arc<JoinedNode>, decided: Decided) -> u64 {
         let mut delivery = self.gate.delivery(decided.number);
         let Decided { number, producer, commit, mut participants } = decided;
         let marker = Marker { number, producer_id: producer.id, epoch: producer.epoch, commit };
         for pause in pauses() {
             let is_archived =
-                |participant: &PartitionId| member.metadata.state().topic_options(participant.topic).is_archived();
+                |participant: &PartitionId| joined.metadata.state().topic_options(participant.topic).is_archived();
             delivery.proceed(participants.iter().any(is_archived)).await;
             let mut by_leader: BTreeMap<Option<NodeId>, Vec<PartitionId>> = BTreeMap::new();
-            let state = member.metadata.state();
+            let state = joined.metadata.state();
             for participant in participants.drain(..).filter(|participant| !state.was_deleted(participant.topic)) {
-                by_leader.entry(self.leader(&member, participant)).or_default().push(participant);
+                by_leader.entry(self.leader(&joined, participant)).or_default().push(participant);
             }
             drop(state);
             let mark = async |(leader, partitions): (Option<NodeId>, Vec<PartitionId>)| match self
-                .ask(&member, leader, Request::Mark(marker, partitions.clone()))
+                .ask(&joined, leader, Request::Mark(marker, partitions.clone()))
                 .await
             {
                 Ok(Response::Unmarked(unmarked)) => unmarked,
@@ -128,12 +128,12 @@ impl TransactionService {
     /// Returns those of a coordinator's transactions that will get no marker; none if it does not respond.
     pub(super) async fn finished(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         index: PartitionIndex,
         numbers: Vec<u64>,
     ) -> Vec<u64> {
-        let Ok(coordinator) = coordinator(member, index) else { return Vec::new() };
-        match self.ask_leader(member, coordinator, Request::Resolve(index, numbers)).await {
+        let Ok(coordinator) = coordinator(joined, index) else { return Vec::new() };
+        match self.ask_leader(joined, coordinator, Request::Resolve(index, numbers)).await {
             Ok(Response::Finished(finished)) => finished,
             _ => Vec::new(),
         }
@@ -142,13 +142,13 @@ impl TransactionService {
     /// Commits a marker in a participant that this node must lead. Returns false if the transaction was not open there.
     pub(super) async fn mark_here(
         &self,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         id: PartitionId,
         marker: Marker,
     ) -> Result<bool, ApiError> {
-        let replica = find_led(member, id)?;
+        let replica = find_led(joined, id)?;
         let deadline = Instant::now() + CALL_TIMEOUT;
-        let topic = member.metadata.state().topic(id.topic).map(|topic| {
+        let topic = joined.metadata.state().topic(id.topic).map(|topic| {
             (topic.name.is_system() && topic.name == TopicName::consumer_groups(), topic.config.segment_bytes)
         });
         let (is_group, segment_bytes) = topic.ok_or_else(|| unavailable("the topic was deleted"))?;
@@ -156,7 +156,7 @@ impl TransactionService {
             let transaction = (marker.number, marker.producer_id);
             return self
                 .groups
-                .call(member, id, deadline, move |state, now_ms, _| {
+                .call(joined, id, deadline, move |state, now_ms, _| {
                     state.mark(transaction, marker.commit, now_ms, next_event())
                 })
                 .await;
@@ -170,17 +170,17 @@ impl TransactionService {
     ///
     /// # Errors
     /// If the request cannot be decoded.
-    pub async fn serve_peer(self: &Arc<Self>, member: &Arc<Member>, request: Bytes) -> Result<Bytes, PeerFailure> {
+    pub async fn serve_peer(self: &Arc<Self>, joined: &Arc<JoinedNode>, request: Bytes) -> Result<Bytes, PeerFailure> {
         let request = decode(&request).map_err(|error| PeerFailure::Refused(error.to_string()))?;
-        Ok(encode(&self.serve(member, request).await).map_err(|error| PeerFailure::Unknown(error.to_string()))?.into())
+        Ok(encode(&self.serve(joined, request).await).map_err(|error| PeerFailure::Unknown(error.to_string()))?.into())
     }
 
-    async fn serve(self: &Arc<Self>, member: &Arc<Member>, request: Request) -> Result<Response, ApiError> {
+    async fn serve(self: &Arc<Self>, joined: &Arc<JoinedNode>, request: Request) -> Result<Response, ApiError> {
         let deadline = Instant::now() + CALL_TIMEOUT;
         match request {
             Request::Enlist(Writer { id, adds }, producer, participant) => {
                 match self
-                    .operate(member, (&id, Operation::Enlist { producer, participant, adds }), None, deadline)
+                    .operate(joined, (&id, Operation::Enlist { producer, participant, adds }), None, deadline)
                     .await?
                 {
                     Ok(Reply::Enlisted(enlistment)) => Ok(Response::Enlisted(Ok(enlistment))),
@@ -189,13 +189,13 @@ impl TransactionService {
                 }
             }
             Request::Mark(marker, partitions) => {
-                let marked = join_all(partitions.iter().map(|id| self.mark_here(member, *id, marker))).await;
+                let marked = join_all(partitions.iter().map(|id| self.mark_here(joined, *id, marker))).await;
                 let unmarked =
                     partitions.into_iter().zip(marked).filter_map(|(id, marked)| Some((id, marked.err()?.leader)));
                 Ok(Response::Unmarked(unmarked.collect()))
             }
             Request::Resolve(index, numbers) => {
-                let finished = self.query(member, index, deadline, |state| {
+                let finished = self.query(joined, index, deadline, |state| {
                     numbers.into_iter().filter(|number| !state.is_unfinished(*number)).collect()
                 });
                 finished.await.map(Response::Finished)
@@ -205,38 +205,38 @@ impl TransactionService {
 
     async fn ask_leader(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         id: PartitionId,
         request: Request,
     ) -> Result<Response, ApiError> {
-        self.ask(member, self.leader(member, id), request)
+        self.ask(joined, self.leader(joined, id), request)
             .await
             .inspect_err(|error| self.correct_leader(id, error.leader))
     }
 
     async fn ask(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         node: Option<NodeId>,
         request: Request,
     ) -> Result<Response, ApiError> {
         let node = node.ok_or_else(|| unavailable("the partition has no leader"))?;
-        if node == member.identity.node {
-            return self.serve(member, request).await;
+        if node == joined.identity.node {
+            return self.serve(joined, request).await;
         }
         let request = encode(&request).map_err(unavailable)?;
-        let wait = member.delays.extended(CALL_TIMEOUT + RESPONSE_TIMEOUT);
+        let wait = joined.delays.extended(CALL_TIMEOUT + RESPONSE_TIMEOUT);
         let response =
-            timeout(wait, member.rpc.transaction_call(node, request.into(), wait)).await.map_err(unavailable)?;
+            timeout(wait, joined.rpc.transaction_call(node, request.into(), wait)).await.map_err(unavailable)?;
         decode(&response.map_err(unavailable)?).map_err(unavailable)?
     }
 
     /// Returns the node that probably leads a partition. It is remembered, because the search scans all replicas.
-    fn leader(&self, member: &Member, id: PartitionId) -> Option<NodeId> {
+    fn leader(&self, joined: &JoinedNode, id: PartitionId) -> Option<NodeId> {
         let known = self.leaders.lock().get(&id).copied();
         known.or_else(|| {
-            let found = find_led(member, id).map_or_else(|error| error.leader, |_| Some(member.identity.node));
-            let found = found.or_else(|| member.reported_leader(id));
+            let found = find_led(joined, id).map_or_else(|error| error.leader, |_| Some(joined.identity.node));
+            let found = found.or_else(|| joined.reported_leader(id));
             self.correct_leader(id, found);
             found
         })

@@ -13,7 +13,7 @@ use std::{
 use futures::future::{join_all, try_join_all};
 use parking_lot::Mutex;
 use quorate_cluster_config::{PartitionIndex, limits::COORDINATOR_GROUPS};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use tokio::{
     sync::{OwnedRwLockWriteGuard, RwLock, RwLockReadGuard},
     time::{Instant, sleep, timeout_at},
@@ -90,17 +90,17 @@ impl Gate {
 
 impl TransactionService {
     /// Holds the markers of the coordinators that this node leads. Returns false if some are on their way for too long.
-    pub(crate) async fn hold(self: &Arc<Self>, member: &Arc<Member>, id: u64) -> bool {
+    pub(crate) async fn hold(self: &Arc<Self>, joined: &Arc<JoinedNode>, id: u64) -> bool {
         let began = Instant::now();
-        let loaded_by = began + member.delays.extended(BEGIN_TIMEOUT_MAX / 3).min(BEGIN_TIMEOUT_MAX);
+        let loaded_by = began + joined.delays.extended(BEGIN_TIMEOUT_MAX / 3).min(BEGIN_TIMEOUT_MAX);
         let load = |index| async move {
-            self.query(member, index, loaded_by, |_| ()).await.map(|()| (index, began.elapsed()))
+            self.query(joined, index, loaded_by, |_| ()).await.map(|()| (index, began.elapsed()))
         };
         let (coordinators, times): (Vec<_>, Vec<_>) =
             join_all((0..COORDINATOR_GROUPS).map(load)).await.into_iter().flatten().unzip();
         let round_trip = times.into_iter().max().unwrap_or_default();
         let deadline = began + (BEGIN_ROUND_TRIPS * round_trip).clamp(BEGIN_TIMEOUT_MIN, BEGIN_TIMEOUT_MAX);
-        let decided = |index| self.query(member, index, deadline, |state| state.decided_numbers());
+        let decided = |index| self.query(joined, index, deadline, |state| state.decided_numbers());
         let loads = self.gate.loads.load(SeqCst);
         // A new coordinator completes the deliveries of its predecessor, but may not have entered the gate yet.
         let drain = async |index| {
@@ -135,10 +135,10 @@ impl TransactionService {
     }
 
     /// Ends a hold. Returns the coordinators that have sent no marker since it began, on any node.
-    pub(crate) async fn release(self: &Arc<Self>, member: &Arc<Member>, id: u64) -> Vec<PartitionIndex> {
+    pub(crate) async fn release(self: &Arc<Self>, joined: &Arc<JoinedNode>, id: u64) -> Vec<PartitionIndex> {
         let Some(Hold { loads, coordinators, .. }) = self.gate.take(id) else { return Vec::new() };
         let deadline = Instant::now() + HOLD_MAX;
-        let confirmations = coordinators.clone().into_iter().map(|index| self.query(member, index, deadline, |_| ()));
+        let confirmations = coordinators.clone().into_iter().map(|index| self.query(joined, index, deadline, |_| ()));
         let is_confirmed = try_join_all(confirmations).await.is_ok() && self.gate.loads.load(SeqCst) == loads;
         if is_confirmed { coordinators } else { Vec::new() }
     }

@@ -14,7 +14,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use quorate_cluster_config::{NodeId, PartitionId, PartitionIndex, TopicName, TransactionalId};
 use quorate_coordinator::{Arrival, Operation, Reply, TransactionCoordinator, TransactionRefusal};
-use quorate_node_cluster::{Member, every};
+use quorate_node_cluster::{JoinedNode, every};
 use quorate_protocol::{ApiError, ErrorCode, transaction_coordinator_of};
 use tokio::{
     sync::{mpsc, oneshot},
@@ -55,8 +55,8 @@ pub struct TransactionService {
 }
 
 /// Returns a partition of the transactions topic.
-pub(crate) fn coordinator(member: &Member, index: PartitionIndex) -> Result<PartitionId, ApiError> {
-    let state = member.metadata.state();
+pub(crate) fn coordinator(joined: &JoinedNode, index: PartitionIndex) -> Result<PartitionId, ApiError> {
+    let state = joined.metadata.state();
     state.transactions().map_err(|not_yet| errors::below_level(&not_yet))?;
     let topic = state.topic_named(&TopicName::transactions());
     let topic = topic.ok_or_else(|| {
@@ -74,7 +74,7 @@ impl TransactionService {
     /// transaction.
     pub(crate) async fn operate(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         (id, operation): (&TransactionalId, Operation),
         arrival: Option<Arrival>,
         deadline: Instant,
@@ -83,11 +83,11 @@ impl TransactionService {
         loop {
             let (responder, receiver) = oneshot::channel();
             let request = Request { id: id.clone(), operation: operation.clone(), arrival, unused_producer_id };
-            self.enqueue(member, transaction_coordinator_of(id), Job::Operate(request, responder))?;
+            self.enqueue(joined, transaction_coordinator_of(id), Job::Operate(request, responder))?;
             match wait(receiver, deadline).await? {
                 Ok(Reply::NeedsProducerId) => {
                     let allocated =
-                        member.allocate_producer_id(deadline).await.map_err(|error| errors::of_execution(&error))?;
+                        joined.allocate_producer_id(deadline).await.map_err(|error| errors::of_execution(&error))?;
                     unused_producer_id = Some(allocated.0.cast_signed());
                 }
                 // The response has waited until the previous transaction was finished.
@@ -100,7 +100,7 @@ impl TransactionService {
     /// Runs a query on the current state of a coordinator that this node must lead.
     pub(crate) async fn query<T: Send + 'static>(
         self: &Arc<Self>,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         index: PartitionIndex,
         deadline: Instant,
         query: impl FnOnce(&TransactionCoordinator) -> T + Send + 'static,
@@ -109,44 +109,44 @@ impl TransactionService {
         let query = move |state: Result<&TransactionCoordinator, &ApiError>| {
             drop(responder.send(state.map(query).map_err(Clone::clone)))
         };
-        self.enqueue(member, index, Job::Query(Box::new(query)))?;
+        self.enqueue(joined, index, Job::Query(Box::new(query)))?;
         wait(receiver, deadline).await
     }
 
-    fn enqueue(self: &Arc<Self>, member: &Arc<Member>, index: PartitionIndex, job: Job) -> Result<(), ApiError> {
+    fn enqueue(self: &Arc<Self>, joined: &Arc<JoinedNode>, index: PartitionIndex, job: Job) -> Result<(), ApiError> {
         let overloaded = |_| {
             ApiError::new(ErrorCode::Overloaded, format!("transaction coordinator {index} is overloaded; try again"))
         };
-        self.jobs(member, index)?.try_send(job).map_err(overloaded)
+        self.jobs(joined, index)?.try_send(job).map_err(overloaded)
     }
 
     /// Returns the queue of a coordinator that this node leads, and starts it if necessary.
-    fn jobs(self: &Arc<Self>, member: &Arc<Member>, index: PartitionIndex) -> Result<mpsc::Sender<Job>, ApiError> {
-        let partition = coordinator(member, index)?;
-        find_led(member, partition)?;
+    fn jobs(self: &Arc<Self>, joined: &Arc<JoinedNode>, index: PartitionIndex) -> Result<mpsc::Sender<Job>, ApiError> {
+        let partition = coordinator(joined, index)?;
+        find_led(joined, partition)?;
         let mut running = self.running.lock();
         // A coordinator exits only because of a bug.
         if let Some((jobs, _)) = running.get(&index).filter(|(jobs, _)| !jobs.is_closed()) {
             return Ok(jobs.clone());
         }
         let (jobs, queue) = mpsc::channel(JOBS_MAX);
-        let task = tokio::spawn(actor::run(Arc::downgrade(self), Arc::downgrade(member), partition, queue));
+        let task = tokio::spawn(actor::run(Arc::downgrade(self), Arc::downgrade(joined), partition, queue));
         running.insert(index, (jobs.clone(), task.abort_handle()));
         Ok(jobs)
     }
 
     /// Starts the coordinators that this node leads, so that they send markers and apply timeouts without any request.
-    pub(crate) async fn start_led_coordinators(self: Arc<Self>, member: Arc<Member>) {
+    pub(crate) async fn start_led_coordinators(self: Arc<Self>, joined: Arc<JoinedNode>) {
         let mut ticks = every(START_INTERVAL);
         loop {
             ticks.tick().await;
-            let count = member
+            let count = joined
                 .metadata
                 .state()
                 .topic_named(&TopicName::transactions())
                 .map_or(0, |topic| topic.config.partitions);
             for index in (0..count).filter(|index| !self.running.lock().contains_key(index)) {
-                drop(self.jobs(&member, index));
+                drop(self.jobs(&joined, index));
             }
         }
     }

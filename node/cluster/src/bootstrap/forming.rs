@@ -276,13 +276,13 @@ async fn propose_to(cluster: &Arc<Cluster>, rpc: &RpcPool, node: NodeId, formati
 
 /// Initializes the metadata group once every seed has accepted the formation. Runs only on the first seed.
 pub(crate) async fn begin_metadata_group(cluster: Arc<Cluster>, rpc: Arc<RpcPool>) {
-    let (Some(identity), Some(member)) = (cluster.identity(), cluster.member()) else { return };
+    let (Some(identity), Some(joined)) = (cluster.identity(), cluster.joined()) else { return };
     let Some(formation) = identity.formation() else { return };
     if formation.nodes.first_key_value().map(|(node, _)| *node) != Some(identity.node) {
         return;
     }
     let mut round = 0;
-    while !member.metadata.raft().is_initialized().await.unwrap_or(true) {
+    while !joined.metadata.raft().is_initialized().await.unwrap_or(true) {
         let others = formation.nodes.keys().filter(|node| **node != identity.node);
         let mut accepted = true;
         for node in others {
@@ -294,7 +294,7 @@ pub(crate) async fn begin_metadata_group(cluster: Arc<Cluster>, rpc: Arc<RpcPool
             }
         }
         if accepted {
-            if let Err(error) = member.metadata.raft().initialize(&formation.metadata_members()).await {
+            if let Err(error) = joined.metadata.raft().initialize(&formation.metadata_members()).await {
                 tracing::error!(%error, "cannot initialize the metadata group");
                 return;
             }

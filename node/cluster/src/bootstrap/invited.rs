@@ -18,7 +18,7 @@ use super::{
     joining::{CALL_TIMEOUT, JoinError},
 };
 use crate::{
-    Cluster, Member, log_limit,
+    Cluster, JoinedNode, log_limit,
     metadata::sync,
     peer_keys::discovery,
     peers::{Admission, Greeting, Joined, PeerFailure, Purpose, Secured},
@@ -57,12 +57,12 @@ impl Cluster {
     /// Returns true if a cluster with mutual TLS currently accepts connections from unknown keys, which may then only
     /// request to join.
     pub(crate) fn accepts_unknown_keys(&self) -> bool {
-        let is_open = |member: &Arc<Member>| {
-            let state = member.metadata.state();
-            let now_ms = member.clock.now_ms();
+        let is_open = |joined: &Arc<JoinedNode>| {
+            let state = joined.metadata.state();
+            let now_ms = joined.clock.now_ms();
             state.invitations().iter().any(|invitation| invitation.expires_at_ms > now_ms)
         };
-        self.is_forming_closed() || self.member().is_some_and(is_open)
+        self.is_forming_closed() || self.joined().is_some_and(is_open)
     }
 
     /// Admits a node that proves that it has a valid invitation.
@@ -72,11 +72,11 @@ impl Cluster {
         proof: &Proof,
         secured: Option<Secured>,
     ) -> Result<Admission, PeerFailure> {
-        let member = self.member().ok_or(PeerFailure::NotReady)?;
+        let joined = self.joined().ok_or(PeerFailure::NotReady)?;
         let refused = |why: &str| PeerFailure::Refused(why.to_owned());
         let secured = secured.ok_or_else(|| refused("an invitation is only valid over TLS"))?;
         let find = || {
-            let state = member.metadata.state();
+            let state = joined.metadata.state();
             state.invitations().iter().find_map(|Invitation { verifier, .. }| {
                 Some((verifier.stored_key, check_invitation(verifier, &secured.binding, proof)?))
             })
@@ -84,7 +84,7 @@ impl Cluster {
         let mut found = find();
         if found.is_none() {
             // The invitation may have just been created on another node.
-            if !sync::refresh(member, REFRESH_TIMEOUT).await {
+            if !sync::refresh(joined, REFRESH_TIMEOUT).await {
                 return Err(PeerFailure::NotReady);
             }
             found = find();
@@ -93,13 +93,13 @@ impl Cluster {
             log_limit::REJECTED_PEER.count("a node tried to join without a valid invitation");
             return Err(refused(INVITATION_VOID));
         };
-        let node = InvitedNode { join, invitation, now_ms: member.clock.now_ms() };
-        let joined = self.add(&MetadataCommand::AddInvitedNode(node)).await?;
-        discovery::register(self, joined.node, secured.peer_key).await?;
+        let node = InvitedNode { join, invitation, now_ms: joined.clock.now_ms() };
+        let added = self.add(&MetadataCommand::AddInvitedNode(node)).await?;
+        discovery::register(self, added.node, secured.peer_key).await?;
         // A cluster that was just formed with a secret enforces mutual TLS before its metadata records that.
         let trusted = self.keyring().trusted();
-        let present = member.metadata.state().peers().clone();
+        let present = joined.metadata.state().peers().clone();
         let peers = trusted.updated(&present).map_or(trusted, Arc::new);
-        Ok(Admission { joined, peers, proof })
+        Ok(Admission { joined: added, peers, proof })
     }
 }

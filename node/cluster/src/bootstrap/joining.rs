@@ -16,7 +16,7 @@ use super::{
     rejections::Rejections,
 };
 use crate::{
-    Cluster, Member,
+    Cluster, JoinedNode,
     identity::{self, Identity, Origin},
     metadata::audited_command,
     peers::{ConnectError, Greeting, HandshakeError, Joined, PeerFailure, Purpose},
@@ -68,8 +68,8 @@ pub(crate) async fn join(cluster: &Arc<Cluster>, nodes: &[Address]) -> Result<()
         let mut away = None;
         for node in nodes {
             match ask(cluster, node, Join { token, place: place.clone(), levels: cluster.levels() }).await {
-                Ok((joined, peers)) => {
-                    let Joined { cluster: of, node, metadata_replica, nodes } = joined;
+                Ok((admitted, peers)) => {
+                    let Joined { cluster: of, node, metadata_replica, nodes } = admitted;
                     let origin = Origin::Joined(nodes);
                     let identity = Identity { cluster: of, node, metadata_replica, origin };
                     cluster.take_identity(identity, peers).await?;
@@ -108,8 +108,8 @@ async fn token(cluster: &Arc<Cluster>) -> Result<u128, FormError> {
 async fn ask(cluster: &Arc<Cluster>, node: &Address, join: Join) -> Result<(Joined, Option<Arc<PeersRow>>), JoinError> {
     let us = Greeting { cluster: None, node: None, ..cluster.greeting() };
     if let Some(invitation) = cluster.secrets.joining() {
-        let (joined, peers) = invited::ask(cluster, node, us, join, invitation).await?;
-        return Ok((joined, Some(peers)));
+        let (admitted, peers) = invited::ask(cluster, node, us, join, invitation).await?;
+        return Ok((admitted, Some(peers)));
     }
     let (link, _) = crate::peers::connect(&cluster.net, node, us, None, Purpose::Rpc).await?;
     let call = crate::peers::client(link);
@@ -155,7 +155,7 @@ impl Cluster {
                 return Err(PeerFailure::Refused(reason.to_owned()));
             }
             match tokio::time::timeout(INVITATION_TIMEOUT, join(self, nodes)).await {
-                Ok(joined) => joined.map_err(|error| PeerFailure::Refused(error.to_string()))?,
+                Ok(admitted) => admitted.map_err(|error| PeerFailure::Refused(error.to_string()))?,
                 Err(_) => return Err(PeerFailure::Unknown("it timed out while joining".to_owned())),
             }
         }
@@ -172,17 +172,17 @@ impl Cluster {
 
     /// Executes a command that adds a node to the cluster, and returns the assigned IDs.
     pub(crate) async fn add(&self, command: &MetadataCommand) -> Result<Joined, PeerFailure> {
-        let member = self.member().ok_or(PeerFailure::NotReady)?;
+        let joined = self.joined().ok_or(PeerFailure::NotReady)?;
         // The request comes from the joining node, so there is no client to record.
-        let command = audited_command::with_audit_record(member, (None, String::new()), command.clone());
-        let executed = member.execute(&command, Instant::now() + ADMIT_TIMEOUT).await;
+        let command = audited_command::with_audit_record(joined, (None, String::new()), command.clone());
+        let executed = joined.execute(&command, Instant::now() + ADMIT_TIMEOUT).await;
         match executed.map_err(|error| PeerFailure::Unknown(error.to_string()))?.0 {
             MetadataReply::NodeAdded { node, metadata_replica } => {
-                let mut nodes = member.identity.first_known().clone();
-                let state = member.metadata.state();
+                let mut nodes = joined.identity.first_known().clone();
+                let state = joined.metadata.state();
                 nodes.retain(|node, _| !state.is_shunned(*node));
                 nodes.extend(state.nodes().map(|row| (row.id, row.place.peer_address.clone())));
-                Ok(Joined { cluster: member.identity.cluster, node, metadata_replica, nodes })
+                Ok(Joined { cluster: joined.identity.cluster, node, metadata_replica, nodes })
             }
             MetadataReply::Refused(rejection) => Err(PeerFailure::Refused(rejection.to_string())),
             reply => Err(PeerFailure::Unknown(format!("unexpected reply {reply:?}"))),
@@ -210,14 +210,14 @@ pub enum InviteError {
 }
 
 /// Asks the standby node at a peer address to join the cluster. Returns its node ID.
-pub async fn invite(member: &Member, address: &Address) -> Result<NodeId, InviteError> {
-    let us = member.rpc.us();
+pub async fn invite(joined: &JoinedNode, address: &Address) -> Result<NodeId, InviteError> {
+    let us = joined.rpc.us();
     let refused = |reason: String| InviteError::Refused { address: address.clone(), reason };
-    if member.keyring().trusted().is_sealed() {
+    if joined.keyring().trusted().is_sealed() {
         // Without an invitation, the node at that address cannot be authenticated.
         return Err(refused(format!("the cluster uses mutual TLS between nodes, and {INVITATION_NEEDED}")));
     }
-    let (stream, them) = match crate::peers::connect(&member.net, address, us, None, Purpose::Rpc).await {
+    let (stream, them) = match crate::peers::connect(&joined.net, address, us, None, Purpose::Rpc).await {
         Ok(connected) => connected,
         Err(error) => match error.source {
             HandshakeError::OtherCluster { theirs, .. } => {
@@ -234,9 +234,9 @@ pub async fn invite(member: &Member, address: &Address) -> Result<NodeId, Invite
         // The node already belongs to this cluster.
         return Ok(node);
     }
-    let live = member.live_nodes();
+    let live = joined.live_nodes();
     let ours: BTreeMap<NodeId, Address> =
-        live.into_iter().filter_map(|node| Some((node, member.directory.get(node)?))).collect();
+        live.into_iter().filter_map(|node| Some((node, joined.directory.get(node)?))).collect();
     let client = crate::peers::client(stream);
     let deadline = crate::peers::within(INVITATION_TIMEOUT);
     match client.invite(deadline, ours.into_values().collect()).await {

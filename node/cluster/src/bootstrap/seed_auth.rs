@@ -78,7 +78,7 @@ impl Cluster {
     pub(crate) fn is_forming_closed(&self) -> bool {
         self.secrets.forming().is_some()
             && self.identity().is_none_or(|identity| identity.is_formed_closed())
-            && self.member().is_none_or(|member| member.metadata.state().level() == 0)
+            && self.joined().is_none_or(|joined| joined.metadata.state().level() == 0)
     }
 
     /// Verifies that the peer knows the secret. Returns the proof that this node knows it too.

@@ -6,7 +6,7 @@ use quorate_cluster_config::{NodeId, PartitionId};
 use quorate_metadata::{MetadataState, Placed, USAGE_MAX_PERCENT};
 
 use crate::{
-    Member,
+    JoinedNode,
     health::{cluster_view::ClusterView, node_status::NodeStatus},
 };
 
@@ -29,7 +29,7 @@ impl Disk {
     }
 }
 
-impl Member {
+impl JoinedNode {
     /// Returns the disks of the nodes that are up and have reported their free space. It assumes that all have the reserve of this one.
     pub(crate) fn disks(&self, view: &ClusterView) -> BTreeMap<NodeId, Disk> {
         let disk = |status: &Arc<NodeStatus>| {

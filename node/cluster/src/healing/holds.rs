@@ -8,7 +8,7 @@ use quorate_raft::WallClock;
 
 use super::disks::Disk;
 use crate::{
-    Cluster, Member,
+    Cluster, JoinedNode,
     health::cluster_view::ClusterView,
     peers::{Fitness, ReplicaStatus, Vitals},
 };
@@ -26,16 +26,16 @@ pub(super) struct Outlook<'a> {
 }
 
 impl<'a> Outlook<'a> {
-    pub(super) fn of(cluster: &Cluster, member: &Member, state: &'a MetadataState) -> Self {
-        let builds: BTreeSet<String> = cluster.machines(member).into_values().map(|machine| machine.version).collect();
-        let view = member.view();
+    pub(super) fn of(cluster: &Cluster, joined: &JoinedNode, state: &'a MetadataState) -> Self {
+        let builds: BTreeSet<String> = cluster.machines(joined).into_values().map(|machine| machine.version).collect();
+        let view = joined.view();
         Self {
             state,
-            vitals: member.vitals(),
-            disks: member.disks(&view),
+            vitals: joined.vitals(),
+            disks: joined.disks(&view),
             view,
             has_mixed_builds: builds.len() > 1,
-            now_ms: member.clock.now_ms(),
+            now_ms: joined.clock.now_ms(),
         }
     }
 

@@ -19,7 +19,7 @@ use super::{
     verdict::{self, Evidence, FULL_DISK_REPORT_DELAY, STALLED_AFTER, Verdict},
 };
 use crate::{
-    Cluster, Member,
+    Cluster, JoinedNode,
     disk_watch::Sample,
     health::fitness::Window,
     peers::{Fitness, Vitals},
@@ -34,26 +34,26 @@ const RESPONDS_WITHIN: Duration = Duration::from_secs(3);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Assesses this node until it stops.
-pub(crate) async fn assess_fitness(cluster: Arc<Cluster>, member: Arc<Member>) {
+pub(crate) async fn assess_fitness(cluster: Arc<Cluster>, joined: Arc<JoinedNode>) {
     let mut verdict = Verdict::new(Instant::now());
     let mut syncs = Window::default();
     let mut ticks = every(INTERVAL);
     let mut prober = Prober { running: JoinSet::new(), last: Instant::now(), doubts_store: false, troubles: 0 };
     loop {
         ticks.tick().await;
-        let sample = member.healing.disk.sample();
-        let before = member.healing.own();
-        let metadata = member.metadata.raft();
+        let sample = joined.healing.disk.sample();
+        let before = joined.healing.own();
+        let metadata = joined.metadata.raft();
         sample.longest_sync.into_iter().for_each(|time| syncs.record(time));
-        prober.advance(&cluster, &member, &sample);
+        prober.advance(&cluster, &joined, &sample);
         let waited = sample.oldest.as_ref().map_or(Duration::ZERO, |(_, age)| INTERVAL * *age);
         let mut own = Vitals {
-            round_trips: member.healing.round_trips(),
+            round_trips: joined.healing.round_trips(),
             disk_delay: syncs.p90().unwrap_or_default().max(waited),
-            room_bytes: member.space.available().saturating_sub(member.space.reserve().saturating_mul(2)),
-            indexing: member.indexing.lock().clone(),
+            room_bytes: joined.space.available().saturating_sub(joined.space.reserve().saturating_mul(2)),
+            indexing: joined.indexing.partitions(),
             leads_metadata: metadata.status().role == Role::Leader,
-            actions: member
+            actions: joined
                 .healing
                 .actions()
                 .into_iter()
@@ -62,17 +62,17 @@ pub(crate) async fn assess_fitness(cluster: Arc<Cluster>, member: Arc<Member>) {
                 .collect(),
             ..Vitals::default()
         };
-        let mut others = member.vitals();
-        others.remove(&member.identity.node);
-        verdict.update(evidence(&member, &sample, &own, &others), Instant::now());
+        let mut others = joined.vitals();
+        others.remove(&joined.identity.node);
+        verdict.update(evidence(&joined, &sample, &own, &others), Instant::now());
         own.fitness = verdict.fitness;
         own.cause = verdict.cause.clone();
         own.duration = verdict.since.elapsed();
         let has_just_filled_up =
-            verdict.has_just_filled_up(Instant::now(), member.delays.extended(FULL_DISK_REPORT_DELAY));
-        member.healing.has_just_filled_up.store(has_just_filled_up, Relaxed);
+            verdict.has_just_filled_up(Instant::now(), joined.delays.extended(FULL_DISK_REPORT_DELAY));
+        joined.healing.has_just_filled_up.store(has_just_filled_up, Relaxed);
         // Behind a firewall, it may keep the metadata leadership, although no request reaches it.
-        let is_unreachable = own.fitness == Fitness::Partitioned && is_behind_firewall(&member);
+        let is_unreachable = own.fitness == Fitness::Partitioned && is_behind_firewall(&joined);
         let is_broken = own.fitness >= Fitness::Stalled || metadata.status().storage_full || is_unreachable;
         #[cfg(feature = "planted-bugs")]
         let is_broken = is_broken && !quorate_planted_bugs::PlantedBug::StalledLeaderStays.is_planted();
@@ -82,25 +82,25 @@ pub(crate) async fn assess_fitness(cluster: Arc<Cluster>, member: Arc<Member>) {
             // If all disks are full, clients need every node to read and trim.
             others.retain(|_, peer| own.fitness >= Fitness::Stalled || peer.fitness != Fitness::Full);
             if !has_just_filled_up {
-                member.replicas.leading().iter().for_each(|led| abdicate(led.raft(), &others));
+                joined.replicas.leading().iter().for_each(|led| abdicate(led.raft(), &others));
             }
             // The voters that this node knows may be out of date, so it does not return because one of them fails.
             own.is_withdrawn = works_without_us(metadata, &others) || before.is_withdrawn && !others.is_empty();
         }
-        report(&member, &before, &own);
-        member.healing.publish(own);
+        report(&joined, &before, &own);
+        joined.healing.publish(own);
     }
 }
 
-fn is_behind_firewall(member: &Member) -> bool {
+fn is_behind_firewall(joined: &JoinedNode) -> bool {
     // Not `is_up`, which holds for up to ten seconds after a busy node was cut off.
-    let responds = |node| member.peer_statuses.last_heard(node).is_some_and(|at| at.elapsed() < RESPONDS_WITHIN);
-    member.detector.is_behind_firewall(responds, Instant::now())
+    let responds = |node| joined.peer_statuses.last_heard(node).is_some_and(|at| at.elapsed() < RESPONDS_WITHIN);
+    joined.detector.is_behind_firewall(responds, Instant::now())
 }
 
-fn evidence(member: &Member, sample: &Sample, own: &Vitals, others: &BTreeMap<NodeId, Vitals>) -> Evidence {
-    let metadata = member.metadata.raft().status();
-    let probe_error = member.healing.probe_error.lock().clone();
+fn evidence(joined: &JoinedNode, sample: &Sample, own: &Vitals, others: &BTreeMap<NodeId, Vitals>) -> Evidence {
+    let metadata = joined.metadata.raft().status();
+    let probe_error = joined.healing.probe_error.lock().clone();
     let shortage = probe_error.as_ref().and_then(|error| error.kind.shortage());
     let stopped = metadata
         .failure
@@ -111,15 +111,15 @@ fn evidence(member: &Member, sample: &Sample, own: &Vitals, others: &BTreeMap<No
         format!("its disk hangs: a call to {} {} has not returned", operation.name, operation.path.display())
     });
     let has_found_no_room =
-        metadata.storage_full || member.space.without_room() > 0 || shortage == Some(Shortage::Room);
-    let is_full = member.space.is_low() || has_found_no_room;
+        metadata.storage_full || joined.space.without_room() > 0 || shortage == Some(Shortage::Room);
+    let is_full = joined.space.is_low() || has_found_no_room;
     let cut =
-        member.detector.cut_off_from().map(|node| format!("it cannot reach node {node}, although other nodes can"));
+        joined.detector.cut_off_from().map(|node| format!("it cannot reach node {node}, although other nodes can"));
     let one_way = || "connections between it and most other nodes can be opened in one direction only".to_owned();
-    let cut = is_behind_firewall(member).then(one_way).or(cut);
-    let slow = verdict::slowness(member.identity.node, own, others, |node| member.delays.usual(node)).filter(|_| {
+    let cut = is_behind_firewall(joined).then(one_way).or(cut);
+    let slow = verdict::slowness(joined.identity.node, own, others, |node| joined.delays.usual(node)).filter(|_| {
         let fitness = others.iter().map(|(node, vitals)| (*node, vitals.fitness));
-        holds::widespread(&member.metadata.state(), fitness.chain([(member.identity.node, Fitness::Slow)])).is_none()
+        holds::widespread(&joined.metadata.state(), fitness.chain([(joined.identity.node, Fitness::Slow)])).is_none()
     });
     let signs = [
         (Fitness::Failed, failed.or(stopped)),
@@ -127,7 +127,7 @@ fn evidence(member: &Member, sample: &Sample, own: &Vitals, others: &BTreeMap<No
         (Fitness::Full, is_full.then(|| "its disk is full".to_owned())),
         (Fitness::Partitioned, cut),
         (Fitness::Slow, slow.map(str::to_owned)),
-        (Fitness::NoArchive, member.healing.archive_error.lock().clone()),
+        (Fitness::NoArchive, joined.healing.archive_error.lock().clone()),
     ];
     signs.into_iter().filter_map(|(fitness, cause)| Some((fitness, cause?))).collect()
 }
@@ -150,12 +150,12 @@ fn abdicate(replica: &RaftReplica, reliable: &BTreeMap<NodeId, Vitals>) {
 }
 
 /// Logs a change, and sets the condition for it. A full disk has its own.
-fn report(member: &Member, before: &Vitals, now: &Vitals) {
+fn report(joined: &JoinedNode, before: &Vitals, now: &Vitals) {
     if (before.fitness, before.is_withdrawn) == (now.fitness, now.is_withdrawn) {
         return;
     }
     if !now.is_withdrawn {
-        member.set_notice(HELD, None);
+        joined.set_notice(HELD, None);
     }
     let fitness = now.fitness.name();
     let cause = &now.cause;
@@ -164,17 +164,17 @@ fn report(member: &Member, before: &Vitals, now: &Vitals) {
         true => tracing::warn!(fitness, cause, withdrawn, "this node is unfit to lead"),
         false => tracing::info!(fitness, cause, "this node works again"),
     }
-    member.healing.counters.demotions.fetch_add((now.fitness.is_unfit() && !before.fitness.is_unfit()).into(), Relaxed);
+    joined.healing.counters.demotions.fetch_add((now.fitness.is_unfit() && !before.fitness.is_unfit()).into(), Relaxed);
     let (kind, advice) = match now.fitness {
         Fitness::Failed => ("storage_failed", "check the disk and the kernel log"),
         Fitness::Stalled => ("disk_stalled", "check the disk and the kernel log"),
         Fitness::Partitioned => ("partitioned", "check the network and the firewalls between them"),
         Fitness::Slow => ("slow", "check its CPU, memory, disk and network"),
         Fitness::NoArchive => ("archive_unreachable", "check its archive.url, its credentials and its mounts"),
-        _ => return member.task_conditions.set("fitness", None),
+        _ => return joined.task_conditions.set("fitness", None),
     };
-    let condition = member.unhealthy(kind, format!("{cause}; other nodes lead in its place where they can; {advice}"));
-    member.task_conditions.set("fitness", Some(Condition { unhealthy: now.fitness > Fitness::Slow, ..condition }));
+    let condition = joined.unhealthy(kind, format!("{cause}; other nodes lead in its place where they can; {advice}"));
+    joined.task_conditions.set("fitness", Some(Condition { unhealthy: now.fitness > Fitness::Slow, ..condition }));
 }
 
 /// Runs one probe at a time.
@@ -188,11 +188,11 @@ struct Prober {
 }
 
 impl Prober {
-    fn advance(&mut self, cluster: &Arc<Cluster>, member: &Arc<Member>, sample: &Sample) {
+    fn advance(&mut self, cluster: &Arc<Cluster>, joined: &Arc<JoinedNode>, sample: &Sample) {
         drop(self.running.try_join_next());
         self.doubts_store |= sample.has_store_error;
-        let troubles = member.replicas.environment().engine.troubles();
-        let has_doubts = self.doubts_store || troubles != self.troubles || member.healing.probe_error.lock().is_some();
+        let troubles = joined.replicas.environment().engine.troubles();
+        let has_doubts = self.doubts_store || troubles != self.troubles || joined.healing.probe_error.lock().is_some();
         if !has_doubts && sample.longest_sync.is_some() {
             self.last = Instant::now();
         }
@@ -201,18 +201,18 @@ impl Prober {
         }
         self.last = Instant::now();
         self.troubles = troubles;
-        let member = member.clone();
+        let joined = joined.clone();
         let doubts_store = std::mem::take(&mut self.doubts_store);
         let cluster = cluster.clone();
         self.running.spawn_blocking(move || {
-            let environment = member.replicas.environment();
+            let environment = joined.replicas.environment();
             let of_store = doubts_store.then(|| probe::store(environment).err()).flatten();
             if let Some(error) = of_store.as_ref().filter(|error| error.is_corruption()) {
-                cluster.stop_to_rejoin(&member, error);
+                cluster.stop_to_rejoin(&joined, error);
             }
             let error =
                 of_store.map(|error| error.kind().with(error.to_string())).or_else(|| probe::logs(environment).err());
-            *member.healing.probe_error.lock() = error;
+            *joined.healing.probe_error.lock() = error;
         });
     }
 }

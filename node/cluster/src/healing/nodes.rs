@@ -7,7 +7,7 @@ use quorate_cluster_config::NodeId;
 use tokio::time::timeout;
 
 use crate::{
-    Member,
+    JoinedNode,
     peers::{Fitness, Vitals, within},
 };
 
@@ -15,7 +15,7 @@ use crate::{
 const CAUGHT_UP_SINCE: u16 = 18;
 const CAUGHT_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl Member {
+impl JoinedNode {
     /// Returns the fitness of a node, as far as this one knows.
     pub(crate) fn fitness_of(&self, node: NodeId) -> Fitness {
         match node {
@@ -32,7 +32,7 @@ impl Member {
             Fitness::Down => Vitals {
                 fitness: Fitness::Down,
                 cause: "it does not respond".to_owned(),
-                duration: self.peer_statuses.last_heard(node).unwrap_or(self.began).elapsed(),
+                duration: self.peer_statuses.last_heard(node).unwrap_or(self.startup.began()).elapsed(),
                 ..Vitals::default()
             },
             _ => self.healing.reported(node, Vitals::clone),

@@ -15,7 +15,7 @@ use super::{
     disk_balance::DiskBalance,
     holds::Outlook,
 };
-use crate::{Cluster, Member, health::fitness::Action, metadata::audited_command::with_audit_record};
+use crate::{Cluster, JoinedNode, health::fitness::Action, metadata::audited_command::with_audit_record};
 
 /// The most time that one iteration adds to the waits. The other nodes only seem to be down after this one was paused.
 const STEP_MAX: Duration = Duration::from_secs(2);
@@ -36,13 +36,18 @@ struct Controllers {
 
 impl Rebuilds {
     /// Decides, and executes the decision. `avoided` are the nodes on which new replicas have failed.
-    pub(crate) async fn advance(&mut self, cluster: &Arc<Cluster>, member: &Arc<Member>, avoided: BTreeSet<NodeId>) {
+    pub(crate) async fn advance(
+        &mut self,
+        cluster: &Arc<Cluster>,
+        joined: &Arc<JoinedNode>,
+        avoided: BTreeSet<NodeId>,
+    ) {
         let elapsed = self.last.replace(Instant::now()).map_or(Duration::ZERO, |last| last.elapsed().min(STEP_MAX));
         let mut controllers = std::mem::take(&mut self.controllers);
         let is_calm = controllers.disks.is_idle()
-            && member.metadata.state().nodes().all(|row| !member.fitness_of(row.id).is_unfit());
+            && joined.metadata.state().nodes().all(|row| !joined.fitness_of(row.id).is_unfit());
         let cluster = cluster.clone();
-        let deciding = member.clone();
+        let deciding = joined.clone();
         let decide = move || (decide(&mut controllers, &cluster, &deciding, elapsed, &avoided), controllers);
         // Planning is slow with many partitions.
         let Ok((decision, controllers)) =
@@ -51,7 +56,7 @@ impl Rebuilds {
             return;
         };
         self.controllers = controllers;
-        let before = member.healing.rebuilds.lock().replace((Instant::now(), decision.actions.clone()));
+        let before = joined.healing.rebuilds.lock().replace((Instant::now(), decision.actions.clone()));
         let is_new =
             |action: &&Action| action.kind.is_some() && before.as_ref().is_none_or(|(_, all)| !all.contains(action));
         decision
@@ -60,10 +65,10 @@ impl Rebuilds {
             .filter(is_new)
             .for_each(|action| tracing::warn!(node = %action.node, "{}", action.message));
         for command in decision.commands {
-            let command = with_audit_record(member, (None, String::new()), command);
-            match member.execute(&command, Instant::now() + COMMAND_TIMEOUT).await {
+            let command = with_audit_record(joined, (None, String::new()), command);
+            match joined.execute(&command, Instant::now() + COMMAND_TIMEOUT).await {
                 Ok((MetadataReply::MovesStarted { count }, _)) => {
-                    _ = member.healing.counters.rebuilds.fetch_add(count.into(), Relaxed)
+                    _ = joined.healing.counters.rebuilds.fetch_add(count.into(), Relaxed)
                 }
                 failed @ (Ok((MetadataReply::Refused(_), _)) | Err(_)) => {
                     return tracing::debug!(?failed, "a step of a rebuild failed; retrying");
@@ -77,15 +82,15 @@ impl Rebuilds {
 fn decide(
     controllers: &mut Controllers,
     cluster: &Cluster,
-    member: &Member,
+    joined: &JoinedNode,
     elapsed: Duration,
     avoided: &BTreeSet<NodeId>,
 ) -> Decision {
-    let state = member.metadata.state();
-    let outlook = Outlook::of(cluster, member, &state);
-    let mut decision = match member.healing.config.rebuild_after {
+    let state = joined.metadata.state();
+    let outlook = Outlook::of(cluster, joined, &state);
+    let mut decision = match joined.healing.config.rebuild_after {
         Some(rebuild_after) => {
-            let planned = || member.weighed(state.planned());
+            let planned = || joined.weighed(state.planned());
             let inputs = Inputs { outlook: &outlook, rebuild_after, elapsed, planned: &planned, avoided };
             let mut decision = controllers.rebuild.decide(inputs);
             let balance = controllers.disks.decide(inputs);
@@ -107,7 +112,7 @@ fn decide(
     };
     if outlook.is_paused() {
         let message = "healing is paused in the whole cluster; see `quorate cluster healing status`".to_owned();
-        decision.actions.push(Action { node: member.identity.node, kind: Some(PAUSED), message });
+        decision.actions.push(Action { node: joined.identity.node, kind: Some(PAUSED), message });
     }
     decision
 }

@@ -7,11 +7,11 @@ use quorate_raft::WallClock;
 
 use super::holds::WHILE_PAUSED;
 use crate::{
-    Member,
+    JoinedNode,
     peers::{Fitness, Vitals},
 };
 
-impl Member {
+impl JoinedNode {
     /// Returns the fitness of the nodes, and what the cluster does about it.
     pub fn healing_status(&self) -> HealingStatus {
         let state = self.metadata.state();

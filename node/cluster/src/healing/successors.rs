@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::{controller::HELD, holds::Outlook};
 use crate::{
-    Cluster, Member,
+    Cluster, JoinedNode,
     health::fitness::Action,
     peers::{Expulsion, Fitness, Joined, PeerFailure, Rejoin},
 };
@@ -24,25 +24,25 @@ const REJOIN_INTERVAL_MS: i64 = 24 * 3_600_000;
 impl Cluster {
     /// Stops this node after it has found corruption that only a rejoin repairs. It cannot start again under its ID, so it keeps
     /// running while the cluster depends on it, or would refuse the rejoin.
-    pub(crate) fn stop_to_rejoin(&self, member: &Member, error: &impl std::fmt::Display) {
-        let node = member.identity.node;
-        let is_leaving = member.metadata.state().node(node).is_some_and(|row| row.leaving.is_some());
-        if !member.healing.is_withdrawn() || is_leaving {
+    pub(crate) fn stop_to_rejoin(&self, joined: &JoinedNode, error: &impl std::fmt::Display) {
+        let node = joined.identity.node;
+        let is_leaving = joined.metadata.state().node(node).is_some_and(|row| row.leaving.is_some());
+        if !joined.healing.is_withdrawn() || is_leaving {
             return;
         }
-        let held = hold(member, &Outlook::of(self, member, &member.metadata.state()), node);
+        let held = hold(joined, &Outlook::of(self, joined, &joined.metadata.state()), node);
         #[cfg(feature = "planted-bugs")]
         let held = held.filter(|_| !quorate_planted_bugs::PlantedBug::ExitForRefusedRejoin.is_planted());
         match held {
             // If its metadata replica has stopped, it does not learn that the hold has ended.
-            Some(why) => member.set_notice(
+            Some(why) => joined.set_notice(
                 HELD,
                 Some(format!("{}; then restart this node if it is still running", describe_hold(&why))),
             ),
             None => {
                 let reason =
                     format!("{error}; start the node again, and it sets its data aside and rejoins the cluster");
-                member.directory.expel(Expulsion::NotUnderstood(reason));
+                joined.directory.expel(Expulsion::NotUnderstood(reason));
             }
         }
     }
@@ -54,9 +54,9 @@ impl Cluster {
         key: Option<NodeKey>,
     ) -> Result<(Joined, PeersRow), PeerFailure> {
         let Rejoin { cluster, old, join } = request;
-        let member = self.member().filter(|member| member.identity.cluster == cluster).ok_or(PeerFailure::NotReady)?;
-        let current = async || match member.refresh_metadata(REFRESH_TIMEOUT).await {
-            true => Ok(member.metadata.state()),
+        let joined = self.joined().filter(|joined| joined.identity.cluster == cluster).ok_or(PeerFailure::NotReady)?;
+        let current = async || match joined.refresh_metadata(REFRESH_TIMEOUT).await {
+            true => Ok(joined.metadata.state()),
             false => Err(PeerFailure::NotLeader(None)),
         };
         let state = current().await?;
@@ -66,25 +66,25 @@ impl Cluster {
         {
             return Err(PeerFailure::Refused(format!("it does not have the key of node {old}")));
         }
-        let outlook = Outlook::of(self, member, &state);
+        let outlook = Outlook::of(self, joined, &state);
         if admitted.is_none() {
             if state.node(old).is_none_or(|row| row.leaving.is_some()) {
                 return Err(PeerFailure::Refused(format!(
                     "node {old} was removed; start it with an empty data directory and --join"
                 )));
             }
-            if let Some(why) = hold(member, &outlook, old).or_else(|| may_be_running(member, &outlook, old)) {
+            if let Some(why) = hold(joined, &outlook, old).or_else(|| may_be_running(joined, &outlook, old)) {
                 let action = Action { node: old, kind: Some(HELD), message: describe_hold(&why) };
-                member.healing.rejoins.lock().insert(old, (Instant::now(), action));
+                joined.healing.rejoins.lock().insert(old, (Instant::now(), action));
                 return Err(PeerFailure::Refused(why));
             }
         }
-        let joined =
+        let added =
             self.add(&MetadataCommand::Heal(HealingChange::Rejoin { old, join, now_ms: outlook.now_ms })).await?;
-        tracing::warn!(%old, new = %joined.node, "a node with corrupt data has rejoined under a new ID");
-        member.healing.rejoins.lock().remove(&old);
-        member.healing.counters.rejoins.fetch_add(admitted.is_none().into(), Relaxed);
-        Ok((joined, PeersRow::clone(current().await?.peers())))
+        tracing::warn!(%old, new = %added.node, "a node with corrupt data has rejoined under a new ID");
+        joined.healing.rejoins.lock().remove(&old);
+        joined.healing.counters.rejoins.fetch_add(admitted.is_none().into(), Relaxed);
+        Ok((added, PeersRow::clone(current().await?.peers())))
     }
 }
 
@@ -93,16 +93,16 @@ fn describe_hold(why: &str) -> String {
 }
 
 /// Returns a reason to wait unless node `old` is down: the damaged directory may be a copy.
-fn may_be_running(member: &Member, outlook: &Outlook<'_>, old: NodeId) -> Option<String> {
+fn may_be_running(joined: &JoinedNode, outlook: &Outlook<'_>, old: NodeId) -> Option<String> {
     let is_down = outlook.fitness(old) == Fitness::Down
-        && member.detector.suspects().contains(&old)
-        && member.detector.cut_off_from().is_none();
+        && joined.detector.suspects().contains(&old)
+        && joined.detector.cut_off_from().is_none();
     (!is_down).then(|| format!("node {old} may still be running"))
 }
 
 /// Returns the reason why node `old` cannot be given up now.
-fn hold(member: &Member, outlook: &Outlook<'_>, old: NodeId) -> Option<String> {
-    if member.healing.config.rebuild_after.is_none() {
+fn hold(joined: &JoinedNode, outlook: &Outlook<'_>, old: NodeId) -> Option<String> {
+    if joined.healing.config.rebuild_after.is_none() {
         return Some("healing.rebuild_after is off".to_owned());
     }
     if let Some(why) = outlook.maintenance(old).or_else(|| outlook.hold()) {
@@ -123,7 +123,7 @@ fn hold(member: &Member, outlook: &Outlook<'_>, old: NodeId) -> Option<String> {
             && replica.detail.is_none()
             && outlook.fitness(replica.node).stores_records()
     };
-    member.look_at_topics(&Arc::new(outlook.state.clone()), outlook.state.topics().map(|topic| topic.id)).1.iter().find_map(|topic| {
+    joined.look_at_topics(&Arc::new(outlook.state.clone()), outlook.state.topics().map(|topic| topic.id)).1.iter().find_map(|topic| {
         let needs_it = |(partition, placed): &(&PartitionInfo, &Vec<_>)| {
             // A replica that is still being added follows those that are placed.
             let intact = partition.replicas.iter().take(placed.len()).filter(is_intact).count();

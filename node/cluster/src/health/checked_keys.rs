@@ -1,23 +1,76 @@
-//! The last result of checking that each key of an indexed topic is in its partition.
+//! The state of this node's key indexes: whether each key is in its partition, and which indexes are incomplete.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
-use quorate_cluster_config::{TopicId, TopicOptions};
+use parking_lot::Mutex;
+use quorate_cluster_config::{PartitionId, TopicId, TopicOptions};
 use quorate_metadata::MetadataState;
 
 use crate::peers::KeyPlacement;
 
+/// The last complete check of the keys of each indexed topic.
+///
+/// Invariant: a result is returned only while the topic has the options with which it was checked.
+#[derive(Debug, Default)]
+pub(crate) struct KeyPlacements(Mutex<BTreeMap<TopicId, CheckedKeys>>);
+
+impl KeyPlacements {
+    pub(crate) fn get(&self, state: &MetadataState, topic: TopicId) -> Option<KeyPlacement> {
+        self.0.lock().get(&topic).filter(|checked| checked.applies_to(state, topic)).map(|checked| checked.placement)
+    }
+
+    /// Stores the result that `decide` derives from the earlier one, if any. `before` is the metadata from before the
+    /// leaders were asked.
+    pub(crate) fn update(
+        &self,
+        before: &MetadataState,
+        topic: TopicId,
+        decide: impl FnOnce(Option<KeyPlacement>) -> Option<KeyPlacement>,
+    ) {
+        let Some(options) = before.shared_topic_options(topic).filter(|options| options.has_key_index()) else {
+            return;
+        };
+        let mut known = self.0.lock();
+        let earlier = known.get(&topic).filter(|checked| checked.applies_to(before, topic));
+        if let Some(placement) = decide(earlier.map(|checked| checked.placement)) {
+            known.insert(topic, CheckedKeys { placement, options: options.clone() });
+        }
+    }
+
+    pub(crate) fn remove_outdated(&self, state: &MetadataState) {
+        self.0.lock().retain(|topic, checked| checked.applies_to(state, *topic));
+    }
+}
+
+/// The partitions whose key index this node still builds from the archive. Only the indexing task changes the list.
+#[derive(Debug, Default)]
+pub(crate) struct IndexingFromArchive(Mutex<Vec<PartitionId>>);
+
+impl IndexingFromArchive {
+    pub(crate) fn set(&self, partitions: Vec<PartitionId>) {
+        *self.0.lock() = partitions;
+    }
+
+    pub(crate) fn partitions(&self) -> Vec<PartitionId> {
+        self.0.lock().clone()
+    }
+
+    pub(crate) fn contains(&self, partition: PartitionId) -> bool {
+        self.0.lock().contains(&partition)
+    }
+}
+
 /// The result for one topic.
 #[derive(Debug)]
-pub(crate) struct CheckedKeys {
-    pub(crate) placement: KeyPlacement,
+struct CheckedKeys {
+    placement: KeyPlacement,
     /// The options of the topic before the leaders were asked.
-    pub(crate) options: Arc<TopicOptions>,
+    options: Arc<TopicOptions>,
 }
 
 impl CheckedKeys {
     /// Returns false if the index may have been removed since, even briefly, so that the leaders have accepted any key.
-    pub(crate) fn applies_to(&self, state: &MetadataState, topic: TopicId) -> bool {
+    fn applies_to(&self, state: &MetadataState, topic: TopicId) -> bool {
         state.shared_topic_options(topic).is_some_and(|options| Arc::ptr_eq(options, &self.options))
     }
 }

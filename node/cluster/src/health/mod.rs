@@ -13,6 +13,7 @@ pub(crate) mod partition_changes;
 pub(crate) mod partners;
 pub(crate) mod peer_details;
 pub(crate) mod peer_status;
+pub(crate) mod startup;
 pub(crate) mod status_log;
 #[cfg(test)]
 mod tests;

@@ -18,7 +18,7 @@ use quorate_protocol::ReplicaRole;
 use quorate_raft::{PartitionReplica, every};
 
 use super::transfer::{LAG_MAX, Resignation, STILL_LEADS};
-use crate::{Member, peers::Fitness};
+use crate::{JoinedNode, peers::Fitness};
 
 /// The interval of the loop.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -75,8 +75,8 @@ struct Leaders {
 }
 
 impl Leaders {
-    fn update(&mut self, member: &Member) {
-        let (version, statuses) = member.replicas.with_status_log(|log| (log.state_version(), log.replicas().clone()));
+    fn update(&mut self, joined: &JoinedNode) {
+        let (version, statuses) = joined.replicas.with_status_log(|log| (log.state_version(), log.replicas().clone()));
         if self.version.replace(version) == Some(version) {
             return;
         }
@@ -96,7 +96,7 @@ impl Leaders {
 }
 
 /// Transfers the leadership of partitions that other nodes should lead, until this node stops.
-pub(crate) async fn balance_leadership(member: Arc<Member>) {
+pub(crate) async fn balance_leadership(joined: Arc<JoinedNode>) {
     let mut seen = (Vec::new(), Instant::now());
     let mut applied_ends = VecDeque::new();
     let mut preferred_before: Option<Preferred> = None;
@@ -107,10 +107,10 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
     let mut ticks = every(INTERVAL);
     loop {
         ticks.tick().await;
-        member.relieve_damaged_leaders().await;
-        let applied_end = *member.metadata.applied_end().borrow();
-        let state = member.metadata.state();
-        let loads = state.loads(&member.fittest(member.live_nodes()));
+        joined.relieve_damaged_leaders().await;
+        let applied_end = *joined.metadata.applied_end().borrow();
+        let state = joined.metadata.state();
+        let loads = state.loads(&joined.fittest(joined.live_nodes()));
         let eligible: Vec<NodeId> =
             loads.iter().filter(|load| load.live && load.takes_leaders).map(|load| load.node).collect();
         if seen.0 != eligible {
@@ -124,12 +124,12 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
         }
         applied_ends.push_front(applied_end);
         applied_ends.truncate(YOUNG_FOR);
-        leaders.update(&member);
-        let Some(us) = state.node(member.identity.node) else { continue };
+        leaders.update(&joined);
+        let Some(us) = state.node(joined.identity.node) else { continue };
         // A node whose storage does not work cannot wait for transfers: see `healing/monitor.rs`.
-        let is_unfit = (Fitness::NoArchive..=Fitness::Full).contains(&member.healing.fitness());
+        let is_unfit = (Fitness::NoArchive..=Fitness::Full).contains(&joined.healing.fitness());
         let is_retiring = us.drained || us.leaving.is_some();
-        if !is_retiring && member.healing.has_just_filled_up.load(Relaxed) {
+        if !is_retiring && joined.healing.has_just_filled_up.load(Relaxed) {
             continue;
         }
         #[cfg(feature = "planted-bugs")]
@@ -138,7 +138,7 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
         }
         let to_lead_nothing = is_retiring || is_unfit;
         if !us.drained {
-            member.task_conditions.set(STILL_LEADS, None);
+            joined.task_conditions.set(STILL_LEADS, None);
         }
         if !to_lead_nothing {
             resignation = None;
@@ -160,7 +160,7 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
             Some(preferred) => preferred,
             None => {
                 leaders.misplaced = None;
-                let leaders = prefer(&member, young_from).await;
+                let leaders = prefer(&joined, young_from).await;
                 Preferred {
                     state: state.clone(),
                     eligible,
@@ -174,7 +174,7 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
         if to_lead_nothing {
             resignation
                 .get_or_insert_default()
-                .advance(&member, us, &member.replicas.leading(), &preferred.leaders)
+                .advance(&joined, us, &joined.replicas.leading(), &preferred.leaders)
                 .await;
             continue;
         }
@@ -186,26 +186,26 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
             .topic_named(&TopicName::consumer_groups())
             .filter(|_| newest_topic.1.elapsed() < COORDINATORS_STAY_FOR);
         let staying = groups.filter(|topic| {
-            member.replicas.led_sizes().get(&topic.id).map_or(0, |size| size.partitions)
+            joined.replicas.led_sizes().get(&topic.id).map_or(0, |size| size.partitions)
                 <= topic.partitions.len().div_ceil(preferred.eligible.len().max(1))
         });
         let is_due = |led: &Led| {
             preferred.leaders.get(&led.partition).is_some_and(|node| {
-                member.fitness_of(*node) == Fitness::Fit
-                    && !member.is_indexing(*node, GroupId::Partition(led.partition))
+                joined.fitness_of(*node) == Fitness::Fit
+                    && !joined.is_indexing(*node, GroupId::Partition(led.partition))
             }) && state.move_of(led.partition).is_none()
                 && staying.is_none_or(|topic| topic.id != led.partition.topic)
                 && led.since.elapsed() >= HELD_MIN
         };
         let due = leaders.misplaced(us.id, preferred).filter(|(_, led)| is_due(led));
-        let due = due.filter_map(|(replica, _)| member.replicas.running(replica));
-        let mut moves = better_led_elsewhere(&member, due, &preferred.leaders);
+        let due = due.filter_map(|(replica, _)| joined.replicas.running(replica));
+        let mut moves = better_led_elsewhere(&joined, due, &preferred.leaders);
         // Rotate the starting point, so that followers that always lag do not block the others.
         let from = turn % moves.len().max(1);
         moves.rotate_left(from);
         // On a starved node, many transfers at once would time out, and each would cost an election.
-        let share = member.replicas.count() / REPLICAS_PER_TRANSFER;
-        let count = if member.delays.is_starved() { TRANSFERS_AT_ONCE } else { TRANSFERS_AT_ONCE.max(share) };
+        let share = joined.replicas.count() / REPLICAS_PER_TRANSFER;
+        let count = if joined.delays.is_starved() { TRANSFERS_AT_ONCE } else { TRANSFERS_AT_ONCE.max(share) };
         moves.truncate(count);
         turn = turn.wrapping_add(count);
         join_all(moves.iter().map(|(replica, to)| async move {
@@ -218,15 +218,15 @@ pub(crate) async fn balance_leadership(member: Arc<Member>) {
 
 /// Computes the preferred leader of each partition of the topics created before a log index. This is slow with many
 /// partitions, so it runs on a blocking thread.
-pub(super) async fn prefer(member: &Arc<Member>, created_before: u64) -> BTreeMap<PartitionId, NodeId> {
-    let member = member.clone();
+pub(super) async fn prefer(joined: &Arc<JoinedNode>, created_before: u64) -> BTreeMap<PartitionId, NodeId> {
+    let joined = joined.clone();
     let prefer = move || {
-        let state = member.metadata.state();
+        let state = joined.metadata.state();
         let mut placed = state.placed();
         placed.retain(|placed| {
             state.topic(placed.partition.topic).is_some_and(|topic| topic.created_at < created_before)
         });
-        let leaders = prefer_leaders(&placed, &state.loads(&member.fittest(member.live_nodes())));
+        let leaders = prefer_leaders(&placed, &state.loads(&joined.fittest(joined.live_nodes())));
         placed.iter().zip(leaders).filter_map(|(placed, leader)| Some((placed.partition, leader?))).collect()
     };
     tokio::task::spawn_blocking(prefer).await.unwrap_or_default()
@@ -234,12 +234,12 @@ pub(super) async fn prefer(member: &Arc<Member>, created_before: u64) -> BTreeMa
 
 /// Returns the replicas of `led` whose preferred leader is on another node and is ready, each with that successor.
 pub(super) fn better_led_elsewhere(
-    member: &Member,
+    joined: &JoinedNode,
     led: impl Iterator<Item = Arc<PartitionReplica>>,
     preferred: &BTreeMap<PartitionId, NodeId>,
 ) -> Vec<(Arc<PartitionReplica>, ReplicaId)> {
-    let state = member.metadata.state();
-    let statuses = member.peer_statuses.up();
+    let state = joined.metadata.state();
+    let statuses = joined.peer_statuses.up();
     let ready = |node: NodeId, replica: ReplicaId| {
         let status =
             statuses.get(&node).filter(|status| !status.low_on_disk).and_then(|status| status.replicas.get(replica));
@@ -247,7 +247,7 @@ pub(super) fn better_led_elsewhere(
     };
     let better = led.filter_map(|replica| {
         let GroupId::Partition(id) = replica.raft().group_id() else { return None };
-        let node = preferred.get(&id).copied().filter(|node| *node != member.identity.node)?;
+        let node = preferred.get(&id).copied().filter(|node| *node != joined.identity.node)?;
         let assignments = state.topic(id.topic)?.partitions.get(id.index as usize)?;
         let follower = assignments.iter().find(|assignment| assignment.node == node)?.replica;
         let keeps_up = replica.raft().lag_of(follower).is_some_and(|lag| lag <= LAG_MAX);

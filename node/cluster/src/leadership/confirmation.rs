@@ -13,7 +13,7 @@ use quorate_cluster_config::{NodeId, PartitionId};
 use quorate_raft::{LogTail, Members, PartitionReplica};
 
 use super::ranking::{Tails, tails_of};
-use crate::Member;
+use crate::JoinedNode;
 
 /// The first version of the peer protocol in which a log tail includes every entry that the replica has acknowledged.
 const EXACT_TAILS_SINCE: u16 = 18;
@@ -39,7 +39,7 @@ impl IdleLeader {
     }
 }
 
-impl Member {
+impl JoinedNode {
     /// Returns those of these local leaders that are known to have applied everything that was acknowledged before this call.
     /// The others need ReadIndex.
     pub async fn confirm_idle_leaders(

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use super::ranking::{self, Rank, is_electable};
 use crate::{
-    Member,
+    JoinedNode,
     health::{
         node_status::NodeStatus,
         partition_changes::{Changed, Reader},
@@ -102,9 +102,9 @@ struct Elections {
 }
 
 /// Starts elections for this node's replicas whose leaders are gone, until the node stops.
-pub(crate) async fn elect_leaders(member: Arc<Member>) {
+pub(crate) async fn elect_leaders(joined: Arc<JoinedNode>) {
     let mut elections = Elections::new();
-    let mut changed = member.detector.changed();
+    let mut changed = joined.detector.changed();
     loop {
         let pause = if elections.is_waiting() { URGENT_INTERVAL } else { INTERVAL };
         tokio::select! {
@@ -112,11 +112,11 @@ pub(crate) async fn elect_leaders(member: Arc<Member>) {
             // The detector lives as long as the member.
             _ = changed.changed() => {}
         }
-        elections.retry_those_back(&member).await;
-        elections.check(&member);
-        elections.rank(&member).await;
-        elections.stand(&member);
-        elections.send_heartbeats(&member).await;
+        elections.retry_those_back(&joined).await;
+        elections.check(&joined);
+        elections.rank(&joined).await;
+        elections.stand(&joined);
+        elections.send_heartbeats(&joined).await;
     }
 }
 
@@ -146,24 +146,24 @@ impl Elections {
     }
 
     /// Finds the replicas whose leaders are gone. Checks only those for which the result may have changed.
-    fn check(&mut self, member: &Member) {
-        let detector_changes = Some(*member.detector.changed().borrow());
+    fn check(&mut self, joined: &JoinedNode) {
+        let detector_changes = Some(*joined.detector.changed().borrow());
         let has_same_suspects = std::mem::replace(&mut self.detector_changes, detector_changes) == detector_changes;
-        let mut due = self.due.take(&member.replicas, std::time::Instant::now()).all();
+        let mut due = self.due.take(&joined.replicas, std::time::Instant::now()).all();
         due.extend(&self.unsettled);
-        match member.replicas.partition_changes.take(Reader::Elections) {
+        match joined.replicas.partition_changes.take(Reader::Elections) {
             Changed::Listed(partitions) if has_same_suspects => {
-                let replicas = partitions.into_iter().flat_map(|partition| member.replicas.running_of(partition));
+                let replicas = partitions.into_iter().flat_map(|partition| joined.replicas.running_of(partition));
                 due.extend(replicas.map(|replica| replica.raft().id()));
             }
-            _ => due.extend(member.replicas.ids()),
+            _ => due.extend(joined.replicas.ids()),
         }
         for id in due {
-            match member.replicas.running(id) {
-                Some(replica) => self.check_replica(member, replica.raft()),
+            match joined.replicas.running(id) {
+                Some(replica) => self.check_replica(joined, replica.raft()),
                 None => {
                     if let Some(watch) = self.watched.remove(&id) {
-                        member.shared_groups.replace(&watch.ballot.voters, &Members::new());
+                        joined.shared_groups.replace(&watch.ballot.voters, &Members::new());
                     }
                     self.unsettled.remove(&id);
                 }
@@ -173,39 +173,39 @@ impl Elections {
 
     /// Determines whether the leader of a replica is gone. Also makes a local leader reject proposals while it cannot
     /// reach a majority.
-    fn check_replica(&mut self, member: &Member, replica: &RaftReplica) {
-        let us = member.identity.node;
+    fn check_replica(&mut self, joined: &JoinedNode, replica: &RaftReplica) {
+        let us = joined.identity.node;
         let now = Instant::now();
-        let watch = self.watched.entry(replica.id()).or_insert_with(|| Watch::new(member, replica, None, now));
+        let watch = self.watched.entry(replica.id()).or_insert_with(|| Watch::new(joined, replica, None, now));
         if !replica.is_current(&watch.ballot) {
             let was_waiting = watch.gone.is_some() && watch.ballot.is_elected();
-            *watch = Watch::new(member, replica, Some(watch), now);
+            *watch = Watch::new(joined, replica, Some(watch), now);
             if let Some(candidate) = watch.ballot.node().filter(|_| was_waiting) {
                 self.progress.insert(candidate, now);
             }
         }
         let ballot = &watch.ballot;
-        replica.mute(ballot.role == Role::Leader && !member.detector.reaches_majority(us, &ballot.quorums));
+        replica.mute(ballot.role == Role::Leader && !joined.detector.reaches_majority(us, &ballot.quorums));
         let leader = ballot.node().filter(|_| ballot.is_elected());
-        let report = leader.map(|node| report_of(member, node, ballot, watch.since));
+        let report = leader.map(|node| report_of(joined, node, ballot, watch.since));
         watch.doubt = if report == Some(Report::DoesNotLead) { watch.doubt.or(Some(now)) } else { None };
-        if is_gone(member, replica.id(), watch) {
+        if is_gone(joined, replica.id(), watch) {
             watch.gone.get_or_insert(now);
         } else {
             watch.gone = None;
             watch.rank = None;
         }
-        match is_settled(member, replica.id(), watch, report) {
+        match is_settled(joined, replica.id(), watch, report) {
             true => self.unsettled.remove(&replica.id()),
             false => self.unsettled.insert(replica.id()),
         };
     }
 
     /// Ranks the replicas whose leaders are gone.
-    async fn rank(&mut self, member: &Member) {
+    async fn rank(&mut self, joined: &JoinedNode) {
         let unranked = self.unsettled().filter(|(_, watch)| watch.gone.is_some() && watch.rank.is_none());
         let unranked: Vec<_> = unranked.map(|(id, watch)| (id, &watch.ballot)).collect();
-        let ranks = ranking::rank(member, &unranked).await;
+        let ranks = ranking::rank(joined, &unranked).await;
         let now = Instant::now();
         for (id, rank) in ranks {
             let Some(watch) = self.watched.get_mut(&id) else { continue };
@@ -217,10 +217,10 @@ impl Elections {
     }
 
     /// Starts the elections that are due, as far as [`ELECTIONS_MAX`] allows.
-    fn stand(&mut self, member: &Member) {
+    fn stand(&mut self, joined: &JoinedNode) {
         let now = Instant::now();
         self.progress.retain(|_, at| now < *at + BUSY_WAIT_MAX);
-        let rank_delay = member.delays.with_round_trips(RANK_DELAY, NOTICE_ROUND_TRIPS);
+        let rank_delay = joined.delays.with_round_trips(RANK_DELAY, NOTICE_ROUND_TRIPS);
         let is_due = |watch: &Watch| watch.due(rank_delay, &self.progress).is_some_and(|due| due <= now);
         let due = self.unsettled().filter(|(_, watch)| is_due(watch));
         // First attempts come first, so that elections that cannot succeed do not block the others. Then those for
@@ -231,27 +231,27 @@ impl Elections {
         for (.., id) in due.into_iter().take(ELECTIONS_MAX.saturating_sub(in_progress)) {
             let Some(watch) = self.watched.get_mut(&id) else { continue };
             watch.stood = Some(now);
-            watch.next = now + member.delays.extended(RETRY) + RETRY_SPREAD.mul_f64(rand::random::<f64>());
+            watch.next = now + joined.delays.extended(RETRY) + RETRY_SPREAD.mul_f64(rand::random::<f64>());
             // The others' logs may have grown by the next time.
             watch.rank = None;
-            let Some(replica) = member.replicas.running(id) else { continue };
+            let Some(replica) = joined.replicas.running(id) else { continue };
             let ballot = watch.ballot.clone();
             tracing::debug!(replica = %id, term = ballot.term(), had_leader = ballot.is_elected(), "starting an election");
-            member.elections.fetch_add(1, Relaxed);
+            joined.elections.fetch_add(1, Relaxed);
             tokio::spawn(async move { replica.raft().stand(&ballot).await });
         }
     }
 
     /// Makes leaders immediately retry replicas on nodes that are no longer suspected.
-    async fn retry_those_back(&mut self, member: &Member) {
-        let suspects: Vec<NodeId> = member.detector.suspects().iter().copied().collect();
+    async fn retry_those_back(&mut self, joined: &JoinedNode) {
+        let suspects: Vec<NodeId> = joined.detector.suspects().iter().copied().collect();
         let before = std::mem::replace(&mut self.suspects_before, suspects.clone());
         let back: Vec<NodeId> = before.into_iter().filter(|node| !suspects.contains(node)).collect();
         if back.is_empty() {
             return;
         }
         // Concurrently, since some may hang.
-        join_all(member.replicas.all_running().iter().map(|replica| {
+        join_all(joined.replicas.all_running().iter().map(|replica| {
             let members = replica.raft().members();
             let there = members.voters.iter().chain(&members.learners).filter(|(_, node)| back.contains(node));
             replica.raft().retry(there.map(|(replica, _)| *replica).collect())
@@ -261,12 +261,12 @@ impl Elections {
 
     /// Spreads the heartbeats of all leaders over [`HEARTBEAT`], and skips most of those that seem unnecessary: nine in ten, and
     /// more on a node with many replicas.
-    async fn send_heartbeats(&mut self, member: &Member) {
-        let chance = 0.1 / member.replicas.count().div_ceil(CHECKS_PER_ROUND_MAX).max(1) as f64;
-        for id in self.heartbeats.take(&member.replicas, std::time::Instant::now()) {
-            let Some(replica) = member.replicas.running(id) else { continue };
+    async fn send_heartbeats(&mut self, joined: &JoinedNode) {
+        let chance = 0.1 / joined.replicas.count().div_ceil(CHECKS_PER_ROUND_MAX).max(1) as f64;
+        for id in self.heartbeats.take(&joined.replicas, std::time::Instant::now()) {
+            let Some(replica) = joined.replicas.running(id) else { continue };
             if replica.raft().status().role == Role::Leader
-                && (rand::random_bool(chance) || !followers_are_current(member, &replica))
+                && (rand::random_bool(chance) || !followers_are_current(joined, &replica))
             {
                 replica.raft().heartbeat().await;
             }
@@ -276,9 +276,9 @@ impl Elections {
 
 impl Watch {
     /// Creates the state that replaces `previous`, and updates the node's partners.
-    fn new(member: &Member, replica: &RaftReplica, previous: Option<&Self>, now: Instant) -> Self {
+    fn new(joined: &JoinedNode, replica: &RaftReplica, previous: Option<&Self>, now: Instant) -> Self {
         let ballot = replica.ballot();
-        member
+        joined
             .shared_groups
             .replace(previous.map_or(&Members::new(), |previous| &previous.ballot.voters), &ballot.voters);
         let failures = previous
@@ -286,7 +286,7 @@ impl Watch {
             .map_or(0, |previous| previous.failures.saturating_add(u32::from(ballot.term() > previous.ballot.term())));
         let writes = replica.vote_write_time().min(WRITE_TIME_MAX) * WRITES_PER_ELECTION;
         let spread = ELECTION_SPREAD * (1 << failures.min(DOUBLINGS_MAX));
-        let election_timeout = member.delays.extended(ELECTION_MAX) + writes + spread.mul_f64(rand::random());
+        let election_timeout = joined.delays.extended(ELECTION_MAX) + writes + spread.mul_f64(rand::random());
         // The vote is split again unless the first candidate's request arrives before the second stands, even if its writes take
         // twice as long. The write time of an elected ballot may be months old.
         let head_start = if ballot.is_elected() { Duration::ZERO } else { 2 * writes };
@@ -325,34 +325,34 @@ impl Watch {
 }
 
 /// Returns true if the nodes of all other replicas report the same term and offsets as this leader has.
-fn followers_are_current(member: &Member, leader: &PartitionReplica) -> bool {
+fn followers_are_current(joined: &JoinedNode, leader: &PartitionReplica) -> bool {
     let ours = (leader.term(), leader.log_start_offset(), leader.high_watermark());
     let is_current = |(replica, node): (&ReplicaId, &NodeId)| {
         let reported = |_, status: &NodeStatus| {
             status.replicas.get(*replica).map(|of| (of.term, of.log_start_offset, of.high_watermark))
         };
-        *replica == leader.raft().id() || member.peer_statuses.with_status(*node, reported).flatten() == Some(ours)
+        *replica == leader.raft().id() || joined.peer_statuses.with_status(*node, reported).flatten() == Some(ours)
     };
     let members = leader.raft().members();
     !leader.has_hidden_progress() && members.voters.iter().chain(&members.learners).all(is_current)
 }
 
 /// Returns true if the replica's leader is gone, as far as this node knows, and the replica may stand for election.
-fn is_gone(member: &Member, replica: ReplicaId, watch: &Watch) -> bool {
+fn is_gone(joined: &JoinedNode, replica: ReplicaId, watch: &Watch) -> bool {
     let Watch { ballot, since, doubt, .. } = watch;
-    let us = member.identity.node;
+    let us = joined.identity.node;
     let known = since.elapsed();
-    if !is_electable(member, replica, ballot) || !matches!(ballot.role, Role::Follower | Role::Candidate) {
+    if !is_electable(joined, replica, ballot) || !matches!(ballot.role, Role::Follower | Role::Candidate) {
         return false;
     }
-    if !member.detector.reaches_majority(us, &ballot.quorums) {
+    if !joined.detector.reaches_majority(us, &ballot.quorums) {
         return false;
     }
-    let lost = |node| member.detector.is_lost(node, us, &ballot.quorums, Instant::now());
+    let lost = |node| joined.detector.is_lost(node, us, &ballot.quorums, Instant::now());
     let lost = ballot.node().is_some_and(lost);
     if !ballot.is_elected() {
         // An election is under way, or has failed.
-        return lost || known >= watch.election_timeout && !has_leader(member, replica, ballot);
+        return lost || known >= watch.election_timeout && !has_leader(joined, replica, ballot);
     }
     if ballot.candidate() == replica {
         // This replica led before its node was restarted.
@@ -361,12 +361,12 @@ fn is_gone(member: &Member, replica: ReplicaId, watch: &Watch) -> bool {
     match ballot.node() {
         Some(_) if lost => true,
         // The leader's node was removed, or is not known here yet.
-        Some(node) if node != us && !member.detector.knows(node) => known >= member.delays.extended(ELECTION_MAX),
+        Some(node) if node != us && !joined.detector.knows(node) => known >= joined.delays.extended(ELECTION_MAX),
         Some(_) => {
-            doubt.is_some_and(|doubt| doubt.elapsed() >= member.delays.with_round_trips(GRACE, NOTICE_ROUND_TRIPS))
+            doubt.is_some_and(|doubt| doubt.elapsed() >= joined.delays.with_round_trips(GRACE, NOTICE_ROUND_TRIPS))
         }
         // The leader is no longer in the Raft group.
-        None => known >= member.delays.extended(ELECTION_MAX),
+        None => known >= joined.delays.extended(ELECTION_MAX),
     }
 }
 
@@ -375,16 +375,16 @@ fn is_gone(member: &Member, replica: ReplicaId, watch: &Watch) -> bool {
 ///
 /// The passage of time alone can change the result while an election may fail, the leader is unknown, or its node is
 /// suspected or has not confirmed yet that it leads.
-fn is_settled(member: &Member, replica: ReplicaId, watch: &Watch, report: Option<Report>) -> bool {
+fn is_settled(joined: &JoinedNode, replica: ReplicaId, watch: &Watch, report: Option<Report>) -> bool {
     let ballot = &watch.ballot;
     if watch.gone.is_some() || watch.doubt.is_some() {
         return false;
     }
     match ballot.node().filter(|_| ballot.is_elected()) {
         // A damaged former leader waits for the reports of its peers.
-        Some(node) if node == member.identity.node => !ballot.unfit || ballot.role == Role::Leader,
+        Some(node) if node == joined.identity.node => !ballot.unfit || ballot.role == Role::Leader,
         Some(node) => {
-            report == Some(Report::Leads) && member.detector.knows(node) && !member.detector.suspects().contains(&node)
+            report == Some(Report::Leads) && joined.detector.knows(node) && !joined.detector.suspects().contains(&node)
         }
         None => !ballot.voters.contains_key(&replica),
     }
@@ -400,9 +400,9 @@ enum Report {
     Nothing,
 }
 
-fn report_of(member: &Member, node: NodeId, ballot: &Ballot, since: Instant) -> Report {
+fn report_of(joined: &JoinedNode, node: NodeId, ballot: &Ballot, since: Instant) -> Report {
     // A starved node is also late in updating its status.
-    let current_from = since + member.delays.with_round_trips_to(node, STATUS_AFTER, NOTICE_ROUND_TRIPS);
+    let current_from = since + joined.delays.with_round_trips_to(node, STATUS_AFTER, NOTICE_ROUND_TRIPS);
     let report = |requested: Instant, status: &NodeStatus| {
         let leader = status.replicas.get(ballot.candidate());
         match leader.is_some_and(|known| known.role == ReplicaRole::Leader && known.term >= ballot.term()) {
@@ -411,15 +411,15 @@ fn report_of(member: &Member, node: NodeId, ballot: &Ballot, since: Instant) -> 
             false => Report::DoesNotLead,
         }
     };
-    member.peer_statuses.with_status(node, report).unwrap_or(Report::Nothing)
+    joined.peer_statuses.with_status(node, report).unwrap_or(Report::Nothing)
 }
 
 /// Returns true if another live node leads the partition in the ballot's term or later, although this replica has not
 /// heard from it yet.
-fn has_leader(member: &Member, replica: ReplicaId, ballot: &Ballot) -> bool {
-    let Some(partition) = member.replicas.partition_of(replica) else { return false };
-    let state = member.metadata.state();
-    let suspects = member.detector.suspects();
+fn has_leader(joined: &JoinedNode, replica: ReplicaId, ballot: &Ballot) -> bool {
+    let Some(partition) = joined.replicas.partition_of(replica) else { return false };
+    let state = joined.metadata.state();
+    let suspects = joined.detector.suspects();
     // Either the replica or the metadata may know of a newer membership.
     let voters = ballot.voters.iter().map(|(voter, node)| (*voter, *node));
     let mut others = voters.chain(state.assignments(partition).map(|placed| (placed.replica, placed.node)));
@@ -431,7 +431,7 @@ fn has_leader(member: &Member, replica: ReplicaId, ballot: &Ballot) -> bool {
                 .is_some_and(|known| known.role == ReplicaRole::Leader && known.term >= ballot.term())
         };
         !suspects.contains(&node)
-            && member.peer_statuses.is_up(node)
-            && member.peer_statuses.with_status(node, leads) == Some(true)
+            && joined.peer_statuses.is_up(node)
+            && joined.peer_statuses.with_status(node, leads) == Some(true)
     })
 }

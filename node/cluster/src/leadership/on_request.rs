@@ -18,7 +18,7 @@ use super::{
     balance::{better_led_elsewhere, prefer},
     transfer::AT_ONCE,
 };
-use crate::{Member, peers::within};
+use crate::{JoinedNode, peers::within};
 
 /// The first version of the peer protocol that has the request.
 const SINCE: u16 = 13;
@@ -42,18 +42,18 @@ pub enum Election {
 }
 
 /// Hands over the partitions that this node leads to their successors. Returns those that it no longer leads.
-pub(crate) async fn here(member: &Member, successors: &BTreeMap<PartitionId, NodeId>) -> Vec<PartitionId> {
+pub(crate) async fn here(joined: &JoinedNode, successors: &BTreeMap<PartitionId, NodeId>) -> Vec<PartitionId> {
     async fn hand_over((replica, to): (Arc<PartitionReplica>, ReplicaId)) -> Option<PartitionId> {
         let GroupId::Partition(partition) = replica.raft().group_id() else { return None };
         replica.raft().hand_over_if_it_keeps_up(to).await.then_some(partition)
     }
-    let ready = better_led_elsewhere(member, member.replicas.leading().into_iter(), successors);
+    let ready = better_led_elsewhere(joined, joined.replicas.leading().into_iter(), successors);
     let transfers: Vec<_> = ready.into_iter().map(hand_over).collect();
     let handed_over: Vec<_> = stream::iter(transfers).buffer_unordered(AT_ONCE).collect().await;
     handed_over.into_iter().flatten().collect()
 }
 
-impl Member {
+impl JoinedNode {
     /// Transfers the leadership of partitions to their preferred leaders. Unknown partitions are omitted from the result.
     pub async fn elect_preferred_leaders(
         self: &Arc<Self>,

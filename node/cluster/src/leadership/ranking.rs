@@ -13,7 +13,7 @@ use tarpc::client::RpcError;
 use tokio::time::timeout;
 
 use crate::{
-    Member,
+    JoinedNode,
     health::node_status::NodeStatus,
     peers::{Fitness, within},
 };
@@ -60,27 +60,27 @@ impl Rank {
 }
 
 /// Ranks local replicas, with one request to each other node that has a candidate.
-pub(super) async fn rank(member: &Member, replicas: &[(ReplicaId, &Ballot)]) -> Vec<(ReplicaId, Rank)> {
-    let us = member.identity.node;
-    let fitness = member.healing.fitness();
-    let suspects = member.detector.suspects();
+pub(super) async fn rank(joined: &JoinedNode, replicas: &[(ReplicaId, &Ballot)]) -> Vec<(ReplicaId, Rank)> {
+    let us = joined.identity.node;
+    let fitness = joined.healing.fitness();
+    let suspects = joined.detector.suspects();
     let is_less_fit = |node| {
-        let theirs = member.fitness_of(node);
+        let theirs = joined.fitness_of(node);
         theirs > fitness.max(Fitness::Recovering) && theirs != Fitness::Down
     };
     let mut asked: BTreeMap<NodeId, Vec<PartitionId>> = BTreeMap::new();
     for (replica, ballot) in replicas {
-        let Some(partition) = member.replicas.partition_of(*replica) else { continue };
+        let Some(partition) = joined.replicas.partition_of(*replica) else { continue };
         for node in ballot.voters.values().filter(|node| **node != us && !suspects.contains(*node)) {
             asked.entry(*node).or_default().push(partition);
         }
     }
     asked.retain(|node, _| !is_less_fit(*node));
-    let ask = |(node, partitions)| async move { (node, tails_of(member, node, partitions, 0).await) };
+    let ask = |(node, partitions)| async move { (node, tails_of(joined, node, partitions, 0).await) };
     let responses: BTreeMap<NodeId, Tails> = join_all(asked.into_iter().map(ask)).await.into_iter().collect();
     let rank_of = |(id, ballot): &(ReplicaId, &Ballot)| {
-        let partition = member.replicas.partition_of(*id)?;
-        let ours = member.replicas.running(*id)?.raft().log_tail();
+        let partition = joined.replicas.partition_of(*id)?;
+        let ours = joined.replicas.running(*id)?.raft().log_tail();
         let others: Vec<_> = ballot.voters.values().filter_map(|node| Some((*node, responses.get(node)?))).collect();
         Some((*id, Rank::among(partition, us, ours, &others, fitness.is_unfit())))
     };
@@ -88,10 +88,15 @@ pub(super) async fn rank(member: &Member, replicas: &[(ReplicaId, &Ballot)]) -> 
 }
 
 /// Asks a node for its log tails. One with an older version of the peer protocol counts as having none.
-pub(super) async fn tails_of(member: &Member, node: NodeId, partitions: Vec<PartitionId>, version_min: u16) -> Tails {
-    let limit = member.delays.with_round_trips_to(node, TAILS_TIMEOUT, TAILS_ROUND_TRIPS);
+pub(super) async fn tails_of(
+    joined: &JoinedNode,
+    node: NodeId,
+    partitions: Vec<PartitionId>,
+    version_min: u16,
+) -> Tails {
+    let limit = joined.delays.with_round_trips_to(node, TAILS_TIMEOUT, TAILS_ROUND_TRIPS);
     let ask = async {
-        let Some(client) = member.rpc.get(node).await.ok().filter(|client| client.version >= version_min) else {
+        let Some(client) = joined.rpc.get(node).await.ok().filter(|client| client.version >= version_min) else {
             return Tails::Known(HashMap::new());
         };
         match client.log_tails(within(limit), partitions.clone()).await {
@@ -115,24 +120,24 @@ fn order(partition: PartitionId, node: NodeId) -> u64 {
 }
 
 /// Returns true if the replica may stand for election. A damaged leader is better than none.
-pub(super) fn is_electable(member: &Member, replica: ReplicaId, ballot: &Ballot) -> bool {
+pub(super) fn is_electable(joined: &JoinedNode, replica: ReplicaId, ballot: &Ballot) -> bool {
     ballot.role != Role::Stopped
         && ballot.voters.contains_key(&replica)
-        && !(ballot.unfit && has_intact_peer(member, ballot))
+        && !(ballot.unfit && has_intact_peer(joined, ballot))
 }
 
 /// Returns true if another live node has a voter for which it reports no damage or failure.
-fn has_intact_peer(member: &Member, ballot: &Ballot) -> bool {
-    let suspects = member.detector.suspects();
-    let mut live = ballot.voters.iter().filter(|(_, node)| **node != member.identity.node && !suspects.contains(node));
+fn has_intact_peer(joined: &JoinedNode, ballot: &Ballot) -> bool {
+    let suspects = joined.detector.suspects();
+    let mut live = ballot.voters.iter().filter(|(_, node)| **node != joined.identity.node && !suspects.contains(node));
     live.any(|(voter, node)| {
         let is_damaged =
             |_, status: &NodeStatus| status.replicas.get(*voter).is_some_and(|known| known.failure.is_some());
-        member.peer_statuses.with_status(*node, is_damaged) != Some(true)
+        joined.peer_statuses.with_status(*node, is_damaged) != Some(true)
     })
 }
 
-impl Member {
+impl JoinedNode {
     /// Returns this node's log tails for these partitions; `None` where it has no electable replica.
     pub(crate) fn log_tails(&self, partitions: &[PartitionId]) -> Vec<Option<LogTail>> {
         let tail = |partition: &PartitionId| {

@@ -1,7 +1,7 @@
 //! Transfers all leadership away from a node that is drained, leaving, unfit or stopping, and chooses the successors.
 //!
 //! A partition whose followers lag does not delay the others. A drained node reports the partitions that it still leads
-//! as a condition ([`Member::conditions`]).
+//! as a condition ([`JoinedNode::conditions`]).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,7 +16,7 @@ use quorate_metadata::NodeRow;
 use quorate_protocol::{Condition, ReplicaRole};
 use quorate_raft::{PartitionReplica, RaftReplica, Role};
 
-use crate::{Member, peers::Fitness};
+use crate::{JoinedNode, peers::Fitness};
 
 /// The number of concurrent leadership transfers.
 pub(super) const AT_ONCE: usize = 16;
@@ -48,7 +48,7 @@ fn best(candidates: impl Iterator<Item = Candidate>, preferred: Option<NodeId>) 
     candidates.min_by_key(|candidate| (!is_preferred(candidate), candidate.lag, candidate.node))
 }
 
-impl Member {
+impl JoinedNode {
     /// Returns the possible successors of a local leader: voters on nodes that respond, have disk space and may lead. They
     /// are fitter than `limit`, and unfit only if there are no others.
     fn candidates(&self, replica: &RaftReplica, limit: Fitness) -> Vec<Candidate> {
@@ -110,12 +110,12 @@ impl Resignation {
     /// the partitions that it still leads: a leaving node loses its replicas anyway.
     pub(crate) async fn advance(
         &mut self,
-        member: &Member,
+        joined: &JoinedNode,
         us: &NodeRow,
         led: &[Arc<PartitionReplica>],
         preferred: &BTreeMap<PartitionId, NodeId>,
     ) {
-        let fitness = member.healing.fitness();
+        let fitness = joined.healing.fitness();
         let limit = if us.drained || us.leaving.is_some() { Fitness::Stalled } else { fitness.min(Fitness::Stalled) };
         let mut ready = Vec::new();
         let mut waiting = BTreeMap::new();
@@ -124,13 +124,13 @@ impl Resignation {
             // After a failed transfer, the next attempt waits for a successor that has fully caught up.
             let was_tried = self.tries.contains_key(&replica.raft().id());
             let preferred = preferred.get(&partition).copied().filter(|_| !was_tried);
-            match best(member.candidates(replica.raft(), limit).into_iter(), preferred) {
+            match best(joined.candidates(replica.raft(), limit).into_iter(), preferred) {
                 Some(to) if to.lag == 0 || to.lag <= LAG_MAX && !was_tried => ready.push((replica.raft(), to)),
                 other => _ = waiting.insert(partition, other),
             }
         }
         if us.drained {
-            self.report_waiting(member, &waiting);
+            self.report_waiting(joined, &waiting);
         }
         let led: BTreeSet<ReplicaId> = led.iter().map(|replica| replica.raft().id()).collect();
         self.tries.retain(|replica, _| led.contains(replica));
@@ -139,9 +139,9 @@ impl Resignation {
         for (replica, _) in &ready {
             *self.tries.entry(replica.id()).or_default() += 1;
         }
-        let metadata = member.metadata.raft();
+        let metadata = joined.metadata.raft();
         if metadata.status().role == Role::Leader
-            && let Some(to) = best(member.candidates(metadata, limit).into_iter(), None).filter(|to| to.lag <= LAG_MAX)
+            && let Some(to) = best(joined.candidates(metadata, limit).into_iter(), None).filter(|to| to.lag <= LAG_MAX)
         {
             ready.push((metadata, to));
         }
@@ -158,14 +158,14 @@ impl Resignation {
                 let lag = replica.lag_of(to.replica).filter(|lag| *lag > 0)?;
                 Some((partition, Some(Candidate { lag, ..*to })))
             }));
-            self.report_waiting(member, &waiting);
+            self.report_waiting(joined, &waiting);
         }
         transfers.await;
     }
 
     /// Reports the partitions that the node still leads, and why: as a condition, and in the log when the set changes.
-    fn report_waiting(&mut self, member: &Member, waiting: &BTreeMap<PartitionId, Option<Candidate>>) {
-        let state = member.metadata.state();
+    fn report_waiting(&mut self, joined: &JoinedNode, waiting: &BTreeMap<PartitionId, Option<Candidate>>) {
+        let state = joined.metadata.state();
         let named = waiting.iter().take(NAMED_MAX).map(|(partition, best)| {
             let topic = state.topic(partition.topic).map_or_else(String::new, |topic| topic.name.to_string());
             let why = match best {
@@ -187,21 +187,21 @@ impl Resignation {
             tracing::info!(count = partitions.len(), "{message}");
         }
         self.waiting = partitions;
-        let node = member.identity.node;
+        let node = joined.identity.node;
         let kind = STILL_LEADS.to_owned();
         let condition = Condition { node, kind, unhealthy: false, message };
-        member.task_conditions.set(STILL_LEADS, (!waiting.is_empty()).then_some(condition));
+        joined.task_conditions.set(STILL_LEADS, (!waiting.is_empty()).then_some(condition));
     }
 }
 
 /// Transfers all leadership away from a node that is about to stop, wherever a follower keeps up.
-pub async fn transfer_all_leadership(member: &Arc<Member>) {
-    let partitions = member.replicas.all_running();
-    let groups = || [member.metadata.raft()].into_iter().chain(partitions.iter().map(|replica| replica.raft()));
+pub async fn transfer_all_leadership(joined: &Arc<JoinedNode>) {
+    let partitions = joined.replicas.all_running();
+    let groups = || [joined.metadata.raft()].into_iter().chain(partitions.iter().map(|replica| replica.raft()));
     let led = || groups().filter(|replica| replica.status().role == Role::Leader);
     let handing = stream::iter(Vec::from_iter(led())).for_each_concurrent(URGENT_AT_ONCE, |replica| async move {
         // Candidates first: Raft alone does not notice that a follower is gone while there is nothing to send.
-        match member.successor(replica) {
+        match joined.successor(replica) {
             Some(to) => replica.hand_over_if_it_keeps_up(to).await,
             None => replica.hand_over().await,
         };

@@ -9,7 +9,7 @@ use quorate_metadata::{
 };
 use quorate_raft::WallClock;
 
-use crate::{Member, peers::shortened};
+use crate::{JoinedNode, peers::shortened};
 
 /// The maximum length of a detail, in bytes.
 const DETAIL_BYTES_MAX: usize = 500;
@@ -22,17 +22,17 @@ type Description = (&'static str, String, String);
 ///
 /// `by` and `address` identify the client. They are empty if the cluster itself acts.
 pub fn with_audit_record(
-    member: &Member,
+    joined: &JoinedNode,
     (by, address): (Option<Identity>, String),
     command: MetadataCommand,
 ) -> MetadataCommand {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let words = if state.understands_records() { described(&state, &command) } else { None };
     let Some((action, resource, detail)) = words else { return command };
     let record = AuditRecord {
         id: rand::random(),
-        at_ms: member.clock.now_ms(),
-        node: member.identity.node,
+        at_ms: joined.clock.now_ms(),
+        node: joined.identity.node,
         by,
         address,
         action: action.to_owned(),

@@ -1,13 +1,13 @@
 //! Executes metadata commands on the metadata leader, regardless of which node receives them.
 
-use std::{sync::Arc, time::Duration};
+use std::{ops::Range, sync::Arc, time::Duration};
 
 use quorate_cluster_config::ProducerId;
 use quorate_metadata::{MetadataCommand, MetadataReply};
 use quorate_raft::{MetadataError, ProposeError};
 use tokio::time::Instant;
 
-use crate::{Member, peers::PeerFailure};
+use crate::{JoinedNode, peers::PeerFailure};
 
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -27,16 +27,16 @@ pub enum ExecuteError {
 
 /// Executes a command if this node leads the metadata group.
 pub(crate) async fn here(
-    member: &Member,
+    joined: &JoinedNode,
     command: &MetadataCommand,
     timeout: Duration,
 ) -> Result<(MetadataReply, u64), PeerFailure> {
-    if member.healing.is_withdrawn() {
+    if joined.healing.is_withdrawn() {
         return Err(PeerFailure::NotLeader(None));
     }
     let executed = tokio::select! {
-        executed = tokio::time::timeout(timeout, member.metadata.execute(command)) => executed,
-        () = member.healing.withdrawal() => return Err(PeerFailure::Unknown("the disk of the metadata leader does not work".to_owned())),
+        executed = tokio::time::timeout(timeout, joined.metadata.execute(command)) => executed,
+        () = joined.healing.withdrawal() => return Err(PeerFailure::Unknown("the disk of the metadata leader does not work".to_owned())),
     };
     match executed {
         Ok(Ok(done)) => Ok(done),
@@ -49,7 +49,7 @@ pub(crate) async fn here(
 /// Executes a command on the metadata leader, searching for the leader until `deadline`. A command is resent only if it
 /// was definitely not executed.
 pub(crate) async fn anywhere(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     command: &MetadataCommand,
     deadline: Instant,
 ) -> Result<(MetadataReply, u64), ExecuteError> {
@@ -58,13 +58,13 @@ pub(crate) async fn anywhere(
         if timeout.is_zero() {
             return Err(ExecuteError::NoLeader);
         }
-        if member.healing.is_withdrawn() {
+        if joined.healing.is_withdrawn() {
             return Err(ExecuteError::Withdrawn);
         }
-        let status = member.metadata.raft().status();
+        let status = joined.metadata.raft().status();
         let response = match status.leader_node {
-            Some(node) if node == member.identity.node => here(member, command, timeout).await,
-            Some(node) => match member.rpc.get(node).await {
+            Some(node) if node == joined.identity.node => here(joined, command, timeout).await,
+            Some(node) => match joined.rpc.get(node).await {
                 Ok(client) => {
                     let call = client.execute(crate::peers::within(timeout), command.clone(), timeout);
                     match call.await {
@@ -90,7 +90,7 @@ pub(crate) async fn anywhere(
 /// The number of producer ids reserved with one metadata command.
 const PRODUCER_IDS_RESERVED: u32 = 1_000;
 
-impl Member {
+impl JoinedNode {
     /// Executes a metadata command on the metadata leader, which may be this node or another one.
     pub async fn execute(
         self: &Arc<Self>,
@@ -102,15 +102,15 @@ impl Member {
 
     /// Allocates a producer id that has never been used.
     pub async fn allocate_producer_id(self: &Arc<Self>, deadline: Instant) -> Result<ProducerId, ExecuteError> {
-        let mut ids = self.producer_ids.lock().await;
+        self.producer_ids.next(|| self.reserve_producer_ids(deadline)).await
+    }
+
+    async fn reserve_producer_ids(self: &Arc<Self>, deadline: Instant) -> Result<Range<u64>, ExecuteError> {
         loop {
-            if let Some(id) = ids.next() {
-                return Ok(ProducerId(id));
-            }
             let command = MetadataCommand::ReserveProducerIds { count: PRODUCER_IDS_RESERVED };
             match anywhere(self, &command, deadline).await {
-                Ok((MetadataReply::ProducerIds { first }, _)) => {
-                    *ids = first.0..first.0 + u64::from(PRODUCER_IDS_RESERVED);
+                Ok((MetadataReply::ProducerIds { first: ProducerId(first) }, _)) => {
+                    return Ok(first..first + u64::from(PRODUCER_IDS_RESERVED));
                 }
                 Ok((reply, _)) => return Err(ExecuteError::Unknown(format!("unexpected reply {reply:?}"))),
                 // Retrying is safe: ids reserved by a command whose response was lost are never used. A leader

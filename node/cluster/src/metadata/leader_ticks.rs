@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_raft::{Role, every};
 use tokio::time::Interval;
 
-use crate::Member;
+use crate::JoinedNode;
 
 /// A timer that ticks only while this node leads the metadata group.
 #[derive(Debug)]
@@ -30,10 +30,10 @@ impl LeaderTicks {
     }
 
     /// Waits for the next tick at which this node leads the metadata group.
-    pub async fn tick(&mut self, member: &Member) -> Leadership {
+    pub async fn tick(&mut self, joined: &JoinedNode) -> Leadership {
         loop {
             self.ticks.tick().await;
-            let leads = member.metadata.raft().status().role == Role::Leader;
+            let leads = joined.metadata.raft().status().role == Role::Leader;
             let led = std::mem::replace(&mut self.led, leads);
             if leads {
                 return if led { Leadership::Continued } else { Leadership::Gained };

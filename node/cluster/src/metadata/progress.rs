@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::sync;
 use crate::{
-    Member,
+    JoinedNode,
     peers::{PeerFailure, within},
 };
 
@@ -18,12 +18,12 @@ const PAUSE: Duration = Duration::from_millis(100);
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the progress as the leader, once a majority has confirmed that this node still leads.
-pub(crate) async fn here(member: &Member) -> Result<GroupProgress, PeerFailure> {
-    sync::here(member).await?;
-    member.metadata.raft().progress().ok_or(PeerFailure::NotLeader(None))
+pub(crate) async fn here(joined: &JoinedNode) -> Result<GroupProgress, PeerFailure> {
+    sync::here(joined).await?;
+    joined.metadata.raft().progress().ok_or(PeerFailure::NotLeader(None))
 }
 
-impl Member {
+impl JoinedNode {
     /// Returns the metadata leader, and the progress of all metadata replicas in its view.
     ///
     /// # Errors

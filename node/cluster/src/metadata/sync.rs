@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 
-use crate::{Member, peers::PeerFailure};
+use crate::{JoinedNode, peers::PeerFailure};
 
 /// The time that a starting node waits for a metadata leader. After that it starts its replicas from its stored
 /// metadata: partitions work without a metadata leader.
@@ -14,8 +14,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Waits until this node has applied all metadata that was committed at the time of the call, and returns `true`.
 /// Returns `false` after [`TIMEOUT`] without a metadata leader.
-pub(crate) async fn confirm(member: &Arc<Member>) -> bool {
-    let is_fresh = refresh(member, TIMEOUT).await;
+pub(crate) async fn confirm(joined: &Arc<JoinedNode>) -> bool {
+    let is_fresh = refresh(joined, TIMEOUT).await;
     if !is_fresh {
         tracing::warn!("the metadata group has no leader; starting replicas from this node's stored metadata");
     }
@@ -23,12 +23,12 @@ pub(crate) async fn confirm(member: &Arc<Member>) -> bool {
 }
 
 /// Like [`confirm`], with the given timeout, which is extended by the measured delays.
-pub(crate) async fn refresh(member: &Arc<Member>, timeout: Duration) -> bool {
-    let deadline = Instant::now() + member.delays.extended(timeout);
+pub(crate) async fn refresh(joined: &Arc<JoinedNode>, timeout: Duration) -> bool {
+    let deadline = Instant::now() + joined.delays.extended(timeout);
     while Instant::now() < deadline {
-        if let Ok(end) = committed_end(member).await {
+        if let Ok(end) = committed_end(joined).await {
             let left = deadline.saturating_duration_since(Instant::now());
-            if end == 0 || member.metadata.wait_applied(end - 1, left).await {
+            if end == 0 || joined.metadata.wait_applied(end - 1, left).await {
                 return true;
             }
         }
@@ -37,7 +37,7 @@ pub(crate) async fn refresh(member: &Arc<Member>, timeout: Duration) -> bool {
     false
 }
 
-impl Member {
+impl JoinedNode {
     /// Waits until this node has applied all metadata that is committed now. Returns false after the timeout,
     /// which is extended by the measured delays.
     pub async fn refresh_metadata(self: &Arc<Self>, timeout: Duration) -> bool {
@@ -46,21 +46,21 @@ impl Member {
 }
 
 /// Returns one past the last committed log index, according to the metadata leader.
-async fn committed_end(member: &Arc<Member>) -> Result<u64, PeerFailure> {
-    let leader = member.metadata.raft().status().leader_node.ok_or(PeerFailure::NotLeader(None))?;
-    if leader == member.identity.node {
-        return here(member).await;
+async fn committed_end(joined: &Arc<JoinedNode>) -> Result<u64, PeerFailure> {
+    let leader = joined.metadata.raft().status().leader_node.ok_or(PeerFailure::NotLeader(None))?;
+    if leader == joined.identity.node {
+        return here(joined).await;
     }
-    let client = member.rpc.get(leader).await.map_err(PeerFailure::Unknown)?;
-    let response = client.metadata_end(crate::peers::within(member.delays.extended(CALL_TIMEOUT))).await;
+    let client = joined.rpc.get(leader).await.map_err(PeerFailure::Unknown)?;
+    let response = client.metadata_end(crate::peers::within(joined.delays.extended(CALL_TIMEOUT))).await;
     response.map_err(|error| PeerFailure::Unknown(error.to_string()))?
 }
 
 /// Returns the end of the applied metadata as the leader, once a majority has confirmed that this node still leads.
-pub(crate) async fn here(member: &Member) -> Result<u64, PeerFailure> {
-    let proven = tokio::time::timeout(member.delays.extended(CALL_TIMEOUT), member.metadata.raft().linearize()).await;
+pub(crate) async fn here(joined: &JoinedNode) -> Result<u64, PeerFailure> {
+    let proven = tokio::time::timeout(joined.delays.extended(CALL_TIMEOUT), joined.metadata.raft().linearize()).await;
     match proven {
-        Ok(Ok(())) => Ok(*member.metadata.applied_end().borrow()),
+        Ok(Ok(())) => Ok(*joined.metadata.applied_end().borrow()),
         Ok(Err(error)) => Err(PeerFailure::Unknown(error.to_string())),
         Err(_) => Err(PeerFailure::Unknown("timed out waiting for a majority".to_owned())),
     }

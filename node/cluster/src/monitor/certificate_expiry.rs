@@ -4,7 +4,7 @@ use quorate_protocol::Condition;
 use quorate_raft::WallClock;
 use time::OffsetDateTime;
 
-use crate::{Member, certificates::describe::CertificateSummary};
+use crate::{JoinedNode, certificates::describe::CertificateSummary};
 
 /// A node warns this many days before its certificate expires, or in the last third of the validity period if that is
 /// shorter. Nodes renew the certificates that they sign much earlier.
@@ -12,11 +12,11 @@ const DAYS_LEFT_MIN: i64 = 21;
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 
 /// Returns the condition of a node whose certificate has expired, or soon will.
-pub(crate) fn condition(member: &Member) -> Option<Condition> {
-    let certificates = &member.certificates;
+pub(crate) fn condition(joined: &JoinedNode) -> Option<Condition> {
+    let certificates = &joined.certificates;
     let (unhealthy, message) =
-        expiring(&certificates.described()?, certificates.are_from_files(), member.clock.now_ms())?;
-    Some(Condition { node: member.identity.node, kind: "certificate".to_owned(), unhealthy, message })
+        expiring(&certificates.described()?, certificates.are_from_files(), joined.clock.now_ms())?;
+    Some(Condition { node: joined.identity.node, kind: "certificate".to_owned(), unhealthy, message })
 }
 
 /// Returns whether the certificate has already expired, and the message. The message omits the number of days left,

@@ -9,7 +9,7 @@ use quorate_metadata::MetadataState;
 use quorate_protocol::Condition;
 
 use super::{certificate_expiry, exposure};
-use crate::{Member, health::node_status::ReplicaStatuses, open_files, peers::NodeReport, planner::removals};
+use crate::{JoinedNode, health::node_status::ReplicaStatuses, open_files, peers::NodeReport, planner::removals};
 
 /// The kind of condition under which a node rejects appends, but still serves reads and trims.
 const DISK_FULL: &str = "disk_full";
@@ -22,7 +22,7 @@ const CANNOT_SERVE: [&str; 6] =
 /// The number of further client certificates below which a node warns.
 const CLIENT_KEYS_WARNING: usize = 5_000;
 
-impl Member {
+impl JoinedNode {
     /// Builds this node's report for the other nodes.
     pub(crate) fn report(&self) -> NodeReport {
         let clock_ms = self.clock.own_ms();
@@ -44,7 +44,7 @@ impl Member {
         self.obstacles().next().map(|condition| condition.message)
     }
 
-    /// Like [`Member::cannot_serve`], without the limits that all nodes tend to reach together.
+    /// Like [`JoinedNode::cannot_serve`], without the limits that all nodes tend to reach together.
     pub fn cannot_serve_readers(&self) -> Option<String> {
         // Administrators must still reach a node to delete data, and new clients replace idle ones.
         let is_full = |kind: &str| {

@@ -3,7 +3,7 @@
 use quorate_cluster_config::{Address, NodeConfig};
 use quorate_protocol::Condition;
 
-use crate::{Member, private_only};
+use crate::{JoinedNode, private_only};
 
 /// Returns an address at which other machines get full access: as an administrator without logging in, or as a node.
 fn open_address(config: &NodeConfig, is_open: bool, is_sealed: bool) -> Option<&Address> {
@@ -12,20 +12,20 @@ fn open_address(config: &NodeConfig, is_open: bool, is_sealed: bool) -> Option<&
 }
 
 /// Returns an address of this node at which other machines currently get full access without authentication, if any.
-pub fn open_address_of(member: &Member) -> Option<&Address> {
+pub fn open_address_of(joined: &JoinedNode) -> Option<&Address> {
     // A new cluster that is about to require authentication serves no clients until it does.
-    let is_open = member.metadata.state().is_open() && !member.is_enabling_authentication();
-    open_address(&member.config, is_open, member.keyring().trusted().is_sealed())
+    let is_open = joined.metadata.state().is_open() && !joined.is_enabling_authentication();
+    open_address(&joined.config, is_open, joined.keyring().trusted().is_sealed())
 }
 
 /// Returns the condition of a node that has such an address.
-pub(crate) fn condition(member: &Member) -> Option<Condition> {
-    let restriction = match private_only::applies(&member.config, member.identity.cluster) {
+pub(crate) fn condition(joined: &JoinedNode) -> Option<Condition> {
+    let restriction = match private_only::applies(&joined.config, joined.identity.cluster) {
         true => ". Without --open, only connections from loopback and private addresses are accepted",
         false => "",
     };
-    open_address_of(member).map(|address| Condition {
-        node: member.identity.node,
+    open_address_of(joined).map(|address| Condition {
+        node: joined.identity.node,
         kind: "open_to_everyone".to_owned(),
         // The node can still serve clients.
         unhealthy: false,

@@ -12,7 +12,7 @@ use quorate_metadata::{MetadataState, NodeRow, TopicRow};
 use quorate_protocol::Condition;
 use quorate_raft::{Role, every};
 
-use crate::Member;
+use crate::JoinedNode;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 const SHARED_ADDRESS: &str = "shared_address";
@@ -22,40 +22,40 @@ const RACK_TOLERANCE: &str = "rack_tolerance";
 const NAMED_MAX: usize = 5;
 
 /// Keeps these conditions up to date.
-pub(crate) async fn report_layout(member: Arc<Member>) {
+pub(crate) async fn report_layout(joined: Arc<JoinedNode>) {
     let mut ticks = every(INTERVAL);
     let mut examined = None;
     let mut shared_before = None;
     loop {
         ticks.tick().await;
-        let leads = member.metadata.raft().status().role == Role::Leader;
-        let applied = leads.then(|| *member.metadata.applied_end().borrow());
-        let state = leads.then(|| member.metadata.state());
-        let is_up = |node| node == member.identity.node || member.peer_statuses.is_up(node);
+        let leads = joined.metadata.raft().status().role == Role::Leader;
+        let applied = leads.then(|| *joined.metadata.applied_end().borrow());
+        let state = leads.then(|| joined.metadata.state());
+        let is_up = |node| node == joined.identity.node || joined.peer_statuses.is_up(node);
         let shared = state.as_ref().and_then(|state| shared_address(state, is_up));
         // A lost node still counts as up when its successor starts.
         let lasting =
             std::mem::replace(&mut shared_before, shared.clone()).filter(|before| Some(before) == shared.as_ref());
         // All clients may be using the other listeners.
-        let unhealthy = !state.as_ref().is_some_and(|state| has_distinct_listeners(&member, state, is_up));
-        member.task_conditions.set(
+        let unhealthy = !state.as_ref().is_some_and(|state| has_distinct_listeners(&joined, state, is_up));
+        joined.task_conditions.set(
             SHARED_ADDRESS,
-            lasting.map(|message| Condition { unhealthy, ..member.unhealthy(SHARED_ADDRESS, message) }),
+            lasting.map(|message| Condition { unhealthy, ..joined.unhealthy(SHARED_ADDRESS, message) }),
         );
         if std::mem::replace(&mut examined, applied) != applied {
-            let voters = Vec::from_iter(member.metadata.raft().members().voters.into_values());
-            member.set_notice(FEW_REPLICAS, state.as_ref().and_then(|state| few_replicas(state)));
-            member.set_notice(RACK_TOLERANCE, state.as_ref().and_then(|state| rack_tolerance(state, &voters)));
+            let voters = Vec::from_iter(joined.metadata.raft().members().voters.into_values());
+            joined.set_notice(FEW_REPLICAS, state.as_ref().and_then(|state| few_replicas(state)));
+            joined.set_notice(RACK_TOLERANCE, state.as_ref().and_then(|state| rack_tolerance(state, &voters)));
         }
     }
 }
 
 /// Returns true if each running node has an address of its own for one of the further listeners.
-fn has_distinct_listeners(member: &Member, state: &MetadataState, is_up: impl Fn(NodeId) -> bool) -> bool {
-    member.config.listeners.iter().any(|listener| {
+fn has_distinct_listeners(joined: &JoinedNode, state: &MetadataState, is_up: impl Fn(NodeId) -> bool) -> bool {
+    joined.config.listeners.iter().any(|listener| {
         let mut seen = BTreeSet::new();
         let mut up = state.nodes().filter(|row| is_up(row.id));
-        up.all(|row| member.listener_address(row.id, &listener.name).is_some_and(|address| seen.insert(address)))
+        up.all(|row| joined.listener_address(row.id, &listener.name).is_some_and(|address| seen.insert(address)))
     })
 }
 

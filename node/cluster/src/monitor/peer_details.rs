@@ -10,7 +10,7 @@ use quorate_cluster_config::{Address, Name, NodeId, version_text};
 use tokio::time::sleep;
 
 use crate::{
-    Cluster, Member,
+    Cluster, JoinedNode,
     peers::{Listeners, Machine},
 };
 
@@ -21,23 +21,23 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Cluster {
     /// Returns the machine details of this node.
-    pub(crate) fn machine(&self, member: &Member) -> Machine {
+    pub(crate) fn machine(&self, joined: &JoinedNode) -> Machine {
         Machine {
             version: version_text(env!("CARGO_PKG_VERSION"), self.commit()),
-            disk_available_bytes: member.disk_available_bytes(),
+            disk_available_bytes: joined.disk_available_bytes(),
         }
     }
 
     /// Returns the machine details of all nodes that are up.
-    pub fn machines(&self, member: &Member) -> BTreeMap<NodeId, Machine> {
-        let mut machines = member.peer_details.machines.read().clone();
-        machines.retain(|node, _| member.peer_statuses.is_up(*node));
-        machines.insert(member.identity.node, self.machine(member));
+    pub fn machines(&self, joined: &JoinedNode) -> BTreeMap<NodeId, Machine> {
+        let mut machines = joined.peer_details.machines.read().clone();
+        machines.retain(|node, _| joined.peer_statuses.is_up(*node));
+        machines.insert(joined.identity.node, self.machine(joined));
         machines
     }
 }
 
-impl Member {
+impl JoinedNode {
     /// Returns the free space on the disk that holds the logs, once it has been measured.
     pub fn disk_available_bytes(&self) -> Option<u64> {
         // Until then it counts as unlimited, so that nothing is rejected.
@@ -93,7 +93,7 @@ impl Member {
         };
         // Nodes that form a cluster know each other before they are registered, and restarted nodes have stale
         // metadata.
-        self.is_current.load(Acquire)
+        self.startup.has_current_metadata()
             && self.directory.nodes().into_iter().all(|node| state.node(node).is_some() || state.is_shunned(node))
             && state.nodes().all(|row| is_met(row.id) || state.is_shunned(row.id))
     }

@@ -6,7 +6,7 @@ use quorate_cluster_config::NodeId;
 use quorate_raft::every;
 use tokio::{runtime::Handle, task::JoinSet, time::Instant};
 
-use crate::{Member, health::failure_detector::PingOutcome};
+use crate::{JoinedNode, health::failure_detector::PingOutcome};
 
 /// The interval between pings to a node.
 const PING_INTERVAL: Duration = Duration::from_millis(150);
@@ -22,64 +22,64 @@ const STALLED_AFTER: Duration = Duration::from_millis(400);
 const WATCHDOG_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs the pings on their own thread, and measures how late the main runtime is.
-pub(crate) async fn watch_liveness(member: Arc<Member>) {
-    let _thread = member.liveness.start().inspect_err(|error| {
+pub(crate) async fn watch_liveness(joined: Arc<JoinedNode>) {
+    let _thread = joined.liveness.start().inspect_err(|error| {
         tracing::warn!(%error, "cannot start the thread for pings; they may be late when this node is busy");
     });
     let mut pings = JoinSet::new();
-    pings.spawn_on(ping_peers(member.clone()), &member.liveness.runtime().unwrap_or_else(Handle::current));
+    pings.spawn_on(ping_peers(joined.clone()), &joined.liveness.runtime().unwrap_or_else(Handle::current));
     let mut ticks = every(WATCHDOG_INTERVAL);
     let mut last = Instant::now();
     loop {
         // The first tick lies in the past.
         let due = ticks.tick().await.max(last);
         last = Instant::now();
-        member.delays.record_lateness(last.duration_since(due));
-        member.liveness.note_progress(last, &member.delays);
+        joined.delays.record_lateness(last.duration_since(due));
+        joined.liveness.note_progress(last, &joined.delays);
     }
 }
 
 /// Pings the watched nodes, and updates the failure detector from the responses.
-async fn ping_peers(member: Arc<Member>) {
+async fn ping_peers(joined: Arc<JoinedNode>) {
     let mut ticks = every(PING_INTERVAL);
     let mut last_update = Instant::now();
     loop {
         let in_time = tokio::select! {
             _ = ticks.tick() => true,
-            () = member.detector.ping_now.notified() => false,
+            () = joined.detector.ping_now.notified() => false,
         };
         let now = Instant::now();
         let stalled = now.duration_since(last_update) >= STALLED_AFTER;
         last_update = now;
         let nodes: BTreeSet<NodeId> =
-            member.directory.nodes().into_iter().filter(|node| *node != member.identity.node).collect();
+            joined.directory.nodes().into_iter().filter(|node| *node != joined.identity.node).collect();
         if stalled {
             tracing::debug!("this node was stalled; ignoring missed pings");
         }
-        let metadata_leader = member.metadata.raft().status().leader_node;
-        let is_partner = member.shared_groups.partners(member.identity.node, metadata_leader, nodes.len() + 1);
-        member.detector.choose_watched(is_partner, now);
-        let changed = member.detector.update(&nodes, now, stalled);
-        member.delays.update(&nodes, &member.detector.suspects());
-        if member.liveness.hangs(now) {
+        let metadata_leader = joined.metadata.raft().status().leader_node;
+        let is_partner = joined.shared_groups.partners(joined.identity.node, metadata_leader, nodes.len() + 1);
+        joined.detector.choose_watched(is_partner, now);
+        let changed = joined.detector.update(&nodes, now, stalled);
+        joined.delays.update(&nodes, &joined.detector.suspects());
+        if joined.liveness.hangs(now) {
             continue;
         }
         // New suspects are sent to the other nodes immediately.
-        for (node, heard) in member.detector.to_ping(member.identity.node, now, in_time || changed) {
-            tokio::spawn(ping(member.clone(), node, heard));
+        for (node, heard) in joined.detector.to_ping(joined.identity.node, now, in_time || changed) {
+            tokio::spawn(ping(joined.clone(), node, heard));
         }
     }
 }
 
-async fn ping(member: Arc<Member>, node: NodeId, heard: bool) {
-    let suspects: Vec<NodeId> = member.detector.suspects().iter().copied().collect();
-    let timeout = member.delays.extended(PING_TIMEOUT);
+async fn ping(joined: Arc<JoinedNode>, node: NodeId, heard: bool) {
+    let suspects: Vec<NodeId> = joined.detector.suspects().iter().copied().collect();
+    let timeout = joined.delays.extended(PING_TIMEOUT);
     let ask = async {
-        let client = member.transport.pings.get(node).await.ok()?;
-        let response = client.ping(crate::peers::within(timeout), member.identity.node, suspects, heard).await;
+        let client = joined.transport.pings.get(node).await.ok()?;
+        let response = client.ping(crate::peers::within(timeout), joined.identity.node, suspects, heard).await;
         if response.is_err() {
             client.discard();
-            member.rpc.discard(node);
+            joined.rpc.discard(node);
         }
         response.ok()
     };
@@ -90,10 +90,10 @@ async fn ping(member: Arc<Member>, node: NodeId, heard: bool) {
         Ok(None) | Err(_) => PingOutcome::None,
     };
     let is_refused = outcome == PingOutcome::Refused;
-    member.detector.record_outcome(node, outcome, Instant::now());
+    joined.detector.record_outcome(node, outcome, Instant::now());
     // Until the node is suspected, it is pinged more often.
-    if is_refused && !member.detector.suspects().contains(&node) {
+    if is_refused && !joined.detector.suspects().contains(&node) {
         tokio::time::sleep(REFUSED_PAUSE).await;
-        member.detector.ping_now.notify_one();
+        joined.detector.ping_now.notify_one();
     }
 }

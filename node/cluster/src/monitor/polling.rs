@@ -12,7 +12,7 @@ use super::{
     poll_schedule::{News, PollSchedule},
 };
 use crate::{
-    Member,
+    JoinedNode,
     health::{peer_status::Reported, status_log::StatusLog},
     peers::{
         Listeners, PeerCalls, Removed, ReplicaStatus, StatusChanges, StatusMessage, StatusRequest, VersionedStatus,
@@ -58,10 +58,10 @@ enum Received {
     Whole,
 }
 
-async fn ask_report(member: &Member, poll: Poll, client: &PeerCalls) {
+async fn ask_report(joined: &JoinedNode, poll: Poll, client: &PeerCalls) {
     let node = poll.node;
     let requested = Instant::now();
-    let context = within(member.delays.extended(CALL_TIMEOUT));
+    let context = within(joined.delays.extended(CALL_TIMEOUT));
     let mut vitals = None;
     let (report, listeners, machine) = match client.version {
         ..REPORTS_SINCE => (None, Listeners::new(), None),
@@ -85,23 +85,23 @@ async fn ask_report(member: &Member, poll: Poll, client: &PeerCalls) {
             _ => return,
         },
     };
-    member.healing.take(node, vitals);
+    joined.healing.take(node, vitals);
     // Unlike a ping, a report has waited behind the other work of both nodes, as all requests with a timeout do.
-    member.delays.record_round_trip(node, requested.elapsed(), Instant::now());
+    joined.delays.record_round_trip(node, requested.elapsed(), Instant::now());
     // Follow-ups would give busy moments more weight.
     if !poll.is_follow_up {
-        member.healing.record_round_trip(node, requested.elapsed());
+        joined.healing.record_round_trip(node, requested.elapsed());
     }
-    member.peer_details.take(node, listeners, machine);
+    joined.peer_details.take(node, listeners, machine);
     if let Some(report) = report {
-        member
+        joined
             .peer_statuses
             .take_report(node, Reported { requested, received: Instant::now(), report: Arc::new(report) });
     }
 }
 
 /// Polls the other nodes for their status and report. Stops this node if they report that it was removed.
-pub(crate) async fn poll_peers(member: Arc<Member>) {
+pub(crate) async fn poll_peers(joined: Arc<JoinedNode>) {
     let mut ticks = every(INTERVAL);
     let mut polls = FuturesUnordered::new();
     let mut poller = Poller {
@@ -113,10 +113,10 @@ pub(crate) async fn poll_peers(member: Arc<Member>) {
     loop {
         tokio::select! {
             biased;
-            Some(polled) = polls.next() => polls.extend(poller.finish(&member, polled).map(|next| poll(&member, next))),
+            Some(polled) = polls.next() => polls.extend(poller.finish(&joined, polled).map(|next| poll(&joined, next))),
             _ = ticks.tick() => {
-                member.stop_if_removed();
-                polls.extend(poller.due(&member).into_iter().map(|due| poll(&member, due)));
+                joined.stop_if_removed();
+                polls.extend(poller.due(&joined).into_iter().map(|due| poll(&joined, due)));
             }
         }
     }
@@ -134,15 +134,15 @@ struct Poller {
 
 impl Poller {
     /// Returns the polls to start at this tick.
-    fn due(&mut self, member: &Member) -> Vec<Poll> {
+    fn due(&mut self, joined: &JoinedNode) -> Vec<Poll> {
         let now = Instant::now();
-        let mut others = member.directory.nodes();
-        others.retain(|node| *node != member.identity.node);
-        let is_watched = |node: NodeId| member.detector.watches(node) || !member.peer_statuses.is_up(node);
+        let mut others = joined.directory.nodes();
+        others.retain(|node| *node != joined.identity.node);
+        let is_watched = |node: NodeId| joined.detector.watches(node) || !joined.peer_statuses.is_up(node);
         let news = News {
-            state_version: member.replicas.with_status_log(StatusLog::state_version),
-            fitness: member.healing.fitness(),
-            conditions: member.own_conditions(),
+            state_version: joined.replicas.with_status_log(StatusLog::state_version),
+            fitness: joined.healing.fitness(),
+            conditions: joined.own_conditions(),
         };
         let is_full_round =
             self.schedule.tick(news) || self.rounds.is_urgent(now) || others.iter().copied().all(is_watched);
@@ -153,12 +153,12 @@ impl Poller {
         let mut polls = Vec::new();
         for node in others {
             let poll = self.next_poll(node, false);
-            let has_announced_news = member.peer_statuses.take_announcement(node);
+            let has_announced_news = joined.peer_statuses.take_announcement(node);
             if is_full_round || poll.with_offsets || poll.has_news || has_announced_news || is_watched(node) {
                 self.in_flight.insert(node);
                 polls.push(poll);
             } else {
-                member.peer_statuses.skip_poll(node);
+                joined.peer_statuses.skip_poll(node);
             }
         }
         polls
@@ -169,13 +169,13 @@ impl Poller {
     }
 
     /// Records the result of a poll, and returns the one that follows it without waiting for a tick.
-    fn finish(&mut self, member: &Member, polled: Polled) -> Option<Poll> {
+    fn finish(&mut self, joined: &JoinedNode, polled: Polled) -> Option<Poll> {
         let Polled { poll: Poll { node, with_offsets, .. }, has_timed_out, received } = polled;
         if received.is_none() {
-            if !member.detector.watches(node) {
-                member.detector.doubt(node);
+            if !joined.detector.watches(node) {
+                joined.detector.doubt(node);
             }
-            member.stop_if_removed();
+            joined.stop_if_removed();
         }
         match received {
             Some(Received::Whole) => self.rounds.record_out_of_turn(Instant::now()),
@@ -190,9 +190,9 @@ impl Poller {
         } else if !self.late.insert(node) {
             // A firewall may drop this connection alone, which the pings would not notice.
             self.late.remove(&node);
-            member.rpc.discard(node);
+            joined.rpc.discard(node);
         }
-        if matches!(received, Some(Received::Changes { has_new_states: true, .. })) && member.detector.watches(node) {
+        if matches!(received, Some(Received::Changes { has_new_states: true, .. })) && joined.detector.watches(node) {
             return Some(self.next_poll(node, true));
         }
         self.in_flight.remove(&node);
@@ -200,46 +200,46 @@ impl Poller {
     }
 }
 
-async fn poll(member: &Member, poll: Poll) -> Polled {
+async fn poll(joined: &JoinedNode, poll: Poll) -> Polled {
     if poll.is_follow_up {
         tokio::time::sleep(FOLLOW_UP_INTERVAL).await;
     }
-    let timeout = member.delays.extended(CALL_TIMEOUT);
+    let timeout = joined.delays.extended(CALL_TIMEOUT);
     let mut received = None;
     let ask = async {
-        let Ok(client) = member.rpc.get(poll.node).await else { return };
-        let take_status = async { received = ask_status(member, poll, &client).await };
+        let Ok(client) = joined.rpc.get(poll.node).await else { return };
+        let take_status = async { received = ask_status(joined, poll, &client).await };
         // Together, so that both share one write and one wake-up.
-        join(ask_report(member, poll, &client), take_status).await;
+        join(ask_report(joined, poll, &client), take_status).await;
     };
     let has_timed_out = tokio::time::timeout(timeout, ask).await.is_err();
     if has_timed_out {
-        member.healing.record_round_trip(poll.node, timeout);
+        joined.healing.record_round_trip(poll.node, timeout);
     }
     Polled { poll, has_timed_out, received }
 }
 
-async fn ask_status(member: &Member, poll: Poll, client: &PeerCalls) -> Option<Received> {
+async fn ask_status(joined: &JoinedNode, poll: Poll, client: &PeerCalls) -> Option<Received> {
     let Poll { node, with_offsets, has_news, .. } = poll;
     let requested = Instant::now();
-    let context = within(member.delays.extended(CALL_TIMEOUT));
-    let known = member.peer_statuses.version(node, with_offsets);
+    let context = within(joined.delays.extended(CALL_TIMEOUT));
+    let known = joined.peer_statuses.version(node, with_offsets);
     if client.version < CHANGES_SINCE {
-        member.transport.follower_reads.record_report(node, true);
+        joined.transport.follower_reads.record_report(node, true);
         let response = client.status(context, known).await.inspect_err(|error| client.discard_after(error));
-        member.peer_statuses.take_whole(node, requested, response.ok()?.ok()?);
+        joined.peer_statuses.take_whole(node, requested, response.ok()?.ok()?);
         return Some(Received::Whole);
     }
-    let has_follower_reads = member.transport.follower_reads.are_recent_here();
-    let request = StatusRequest { from: member.identity.node, known, with_offsets, has_news, has_follower_reads };
+    let has_follower_reads = joined.transport.follower_reads.are_recent_here();
+    let request = StatusRequest { from: joined.identity.node, known, with_offsets, has_news, has_follower_reads };
     let response = client.status_changes(context, request).await.inspect_err(|error| client.discard_after(error));
     let changes = response.ok()?.ok()?;
     let count = matches!(changes.removed, Removed::Listed(_)).then_some(changes.status.replicas.len());
-    let has_new_states = member.peer_statuses.take(node, requested, changes, with_offsets);
+    let has_new_states = joined.peer_statuses.take(node, requested, changes, with_offsets);
     Some(count.map_or(Received::Whole, |count| Received::Changes { count, has_new_states }))
 }
 
-impl Member {
+impl JoinedNode {
     /// Returns the statuses that have changed since the caller's version.
     pub(crate) fn status_changes(&self, request: StatusRequest) -> StatusChanges {
         self.transport.follower_reads.record_report(request.from, request.has_follower_reads);

@@ -6,7 +6,7 @@ mod tests;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, atomic::Ordering::Acquire},
+    sync::Arc,
 };
 
 use quorate_cluster_config::{NodeId, PartitionId, TopicId, TopicName, TopicOptions, limits};
@@ -20,7 +20,7 @@ use quorate_protocol::{
 };
 
 use crate::{
-    Member,
+    JoinedNode,
     health::{
         cluster_view::ClusterView,
         counts::NodeTotals,
@@ -43,13 +43,13 @@ struct Snapshot {
 }
 
 impl Snapshot {
-    fn take(member: &Member) -> Self {
-        Self::with_metadata(member, &member.metadata.state())
+    fn take(joined: &JoinedNode) -> Self {
+        Self::with_metadata(joined, &joined.metadata.state())
     }
 
-    fn with_metadata(member: &Member, state: &Arc<MetadataState>) -> Self {
-        let view = ClusterView { state: state.clone(), ..member.view() };
-        Self { view, metadata_voters: member.metadata.raft().members().voters.into_values().collect() }
+    fn with_metadata(joined: &JoinedNode, state: &Arc<MetadataState>) -> Self {
+        let view = ClusterView { state: state.clone(), ..joined.view() };
+        Self { view, metadata_voters: joined.metadata.raft().members().voters.into_values().collect() }
     }
 
     /// Describes a partition with its replicas, including one that a reassignment is adding.
@@ -191,7 +191,7 @@ fn totals(topics: &[TopicInfo]) -> BTreeMap<NodeId, NodeTotals> {
     nodes
 }
 
-impl Member {
+impl JoinedNode {
     /// Describes the cluster as this node sees it. The topic and replica counts cover only topics that pass `is_seen`.
     pub fn cluster_info(&self, is_seen: impl Fn(&MetadataState, &TopicRow) -> bool) -> ClusterInfo {
         let mut counts = self.counts.lock();
@@ -202,7 +202,7 @@ impl Member {
         let totals = counts.without(state.topics().filter(|topic| !is_seen(state, topic)).map(|topic| topic.id));
         drop(counts);
         // Immediately after a restart, the node only knows the previous leader.
-        let metadata_is_led = self.is_current.load(Acquire) && snapshot.has_metadata_majority();
+        let metadata_is_led = self.startup.has_current_metadata() && snapshot.has_metadata_majority();
         let metadata_leader = match self.healing.is_withdrawn() {
             true => self.vitals().into_iter().find_map(|(node, vitals)| vitals.leads_metadata.then_some(node)),
             false => self.metadata.raft().status().leader_node,
@@ -229,7 +229,7 @@ impl Member {
         self.replicas.partition_changes.take(reader)
     }
 
-    /// Like [`Member::tasks`], for a client that may wait for the tasks to finish. Fails while the metadata may be
+    /// Like [`JoinedNode::tasks`], for a client that may wait for the tasks to finish. Fails while the metadata may be
     /// stale, since stale metadata could wrongly show no tasks.
     pub async fn current_tasks(
         &self,
@@ -240,7 +240,7 @@ impl Member {
         if quorate_planted_bugs::PlantedBug::TasksFromStaleMetadata.is_planted() {
             return self.tasks(min_metadata_index, is_seen).await;
         }
-        if self.awaits_metadata() {
+        if self.startup.awaits_metadata() {
             let message =
                 format!("node {} has not reached its cluster since it started; try another node", self.identity.node);
             return Err(ApiError::new(ErrorCode::Unavailable, message));

@@ -24,12 +24,12 @@ const REGISTER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Asks all known nodes for a newer set of keys.
 pub(crate) async fn learn(cluster: &Cluster) {
-    let Some(member) = cluster.member().filter(|_| cluster.key_lookups().is_due()) else { return };
+    let Some(joined) = cluster.joined().filter(|_| cluster.key_lookups().is_due()) else { return };
     let known = cluster.keyring().trusted();
-    let others = known.keys.keys().filter(|node| **node != member.identity.node);
+    let others = known.keys.keys().filter(|node| **node != joined.identity.node);
     let revision = known.revision;
     let heard = join_all(others.map(|node| async move {
-        let client = member.rpc.get(*node).await.ok()?;
+        let client = joined.rpc.get(*node).await.ok()?;
         // A response without TLS is not authenticated.
         if client.version < KEYS_SINCE || !client.is_secured {
             return None;
@@ -43,16 +43,16 @@ pub(crate) async fn learn(cluster: &Cluster) {
 
 /// Registers the key that a node presented while joining. With mutual TLS, no node accepts it until then.
 pub(crate) async fn register(cluster: &Cluster, node: NodeId, key: NodeKey) -> Result<(), PeerFailure> {
-    let member = cluster.member().ok_or(PeerFailure::NotReady)?;
-    if member.metadata.state().allows_node_keys().is_err() {
+    let joined = cluster.joined().ok_or(PeerFailure::NotReady)?;
+    if joined.metadata.state().allows_node_keys().is_err() {
         return Ok(());
     }
-    let timeout = member.delays.extended(REGISTER_TIMEOUT);
+    let timeout = joined.delays.extended(REGISTER_TIMEOUT);
     let command = MetadataCommand::SetNodeKey { node, key };
-    match member.execute(&command, Instant::now() + timeout).await {
+    match joined.execute(&command, Instant::now() + timeout).await {
         Ok((MetadataReply::NodeKeySet, index)) => {
             // The next `newer_keys` response of this node must include the key.
-            member.metadata.wait_applied(index, timeout).await;
+            joined.metadata.wait_applied(index, timeout).await;
             Ok(())
         }
         Ok((MetadataReply::Refused(rejection), _)) => Err(PeerFailure::Refused(rejection.to_string())),

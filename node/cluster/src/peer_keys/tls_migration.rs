@@ -11,7 +11,7 @@ use quorate_metadata::{Leaving, MetadataState, PeerSecurity};
 use tokio::runtime::Handle;
 use tokio::time::sleep;
 
-use crate::{Member, peers::within};
+use crate::{JoinedNode, peers::within};
 
 /// The first peer protocol version that supports `reached_without_tls`.
 const REPORTED_SINCE: u16 = 10;
@@ -22,16 +22,16 @@ const ROUND: Duration = Duration::from_millis(500);
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Switches the outgoing connections of this node to TLS whenever a migration is in progress.
-pub(crate) async fn migrate_connections(member: Arc<Member>) {
-    let mut changes = member.keyring().changes();
+pub(crate) async fn migrate_connections(joined: Arc<JoinedNode>) {
+    let mut changes = joined.keyring().changes();
     let mut last_errors = BTreeMap::new();
     loop {
         if changes.wait_for(|trusted| trusted.security == Some(PeerSecurity::Moving)).await.is_err() {
             return;
         }
-        for node in others(&member) {
-            let liveness = member.liveness.runtime().unwrap_or_else(Handle::current);
-            match member.transport.secure(node, &liveness).await {
+        for node in others(&joined) {
+            let liveness = joined.liveness.runtime().unwrap_or_else(Handle::current);
+            match joined.transport.secure(node, &liveness).await {
                 Ok(()) => _ = last_errors.remove(&node),
                 Err(error) => {
                     let why = error.to_string();
@@ -47,17 +47,17 @@ pub(crate) async fn migrate_connections(member: Arc<Member>) {
     }
 }
 
-fn others(member: &Member) -> Vec<NodeId> {
-    let mut nodes = member.directory.nodes();
-    nodes.retain(|node| *node != member.identity.node);
+fn others(joined: &JoinedNode) -> Vec<NodeId> {
+    let mut nodes = joined.directory.nodes();
+    nodes.retain(|node| *node != joined.identity.node);
     nodes
 }
 
 /// Returns the nodes that this node does not yet reach exclusively over TLS.
-pub(crate) async fn reached_without_tls(member: &Member) -> Vec<NodeId> {
+pub(crate) async fn reached_without_tls(joined: &JoinedNode) -> Vec<NodeId> {
     let mut found = Vec::new();
-    for node in others(member) {
-        if !member.transport.is_secured(node).await {
+    for node in others(joined) {
+        if !joined.transport.is_secured(node).await {
             found.push(node);
         }
     }
@@ -65,23 +65,23 @@ pub(crate) async fn reached_without_tls(member: &Member) -> Vec<NodeId> {
 }
 
 /// Returns the reasons why mutual TLS cannot be enforced yet, as messages. The list is empty if it can.
-pub async fn obstacles(member: &Arc<Member>) -> Vec<String> {
-    let state = member.metadata.state();
+pub async fn obstacles(joined: &Arc<JoinedNode>) -> Vec<String> {
+    let state = joined.metadata.state();
     let nodes = state.nodes().filter(|row| row.leaving != Some(Leaving::Dead)).map(|row| row.id);
-    let reports = join_all(nodes.map(|node| async move { (node, ask(member, node).await) })).await;
+    let reports = join_all(nodes.map(|node| async move { (node, ask(joined, node).await) })).await;
     explain(&state, &reports.into_iter().collect())
 }
 
 /// Returns the peers that a node reaches without TLS, or `None` if it does not respond.
-async fn ask(member: &Member, node: NodeId) -> Option<Vec<NodeId>> {
-    if node == member.identity.node {
-        return Some(reached_without_tls(member).await);
+async fn ask(joined: &JoinedNode, node: NodeId) -> Option<Vec<NodeId>> {
+    if node == joined.identity.node {
+        return Some(reached_without_tls(joined).await);
     }
     let asked = async {
-        let client = member.rpc.get(node).await.ok().filter(|client| client.version >= REPORTED_SINCE)?;
-        client.reached_without_tls(within(member.delays.extended(CALL_TIMEOUT))).await.ok()?.ok()
+        let client = joined.rpc.get(node).await.ok().filter(|client| client.version >= REPORTED_SINCE)?;
+        client.reached_without_tls(within(joined.delays.extended(CALL_TIMEOUT))).await.ok()?.ok()
     };
-    tokio::time::timeout(member.delays.extended(CALL_TIMEOUT), asked).await.ok()?
+    tokio::time::timeout(joined.delays.extended(CALL_TIMEOUT), asked).await.ok()?
 }
 
 fn explain(state: &MetadataState, reports: &BTreeMap<NodeId, Option<Vec<NodeId>>>) -> Vec<String> {

@@ -8,7 +8,7 @@ use tokio::{io::AsyncReadExt, time::timeout};
 
 use super::incarnations;
 use crate::{
-    Cluster, Member,
+    Cluster, JoinedNode,
     net::{Prefixed, Stream},
     peer_keys::discovery,
     peers::{
@@ -55,7 +55,7 @@ pub(super) async fn receive(
 }
 
 fn access(cluster: &Cluster, key: Option<NodeKey>, who: &Greeting) -> PeerAccess {
-    let is_shunned = |node| cluster.member().is_some_and(|member| member.metadata.state().is_shunned(node));
+    let is_shunned = |node| cluster.joined().is_some_and(|joined| joined.metadata.state().is_shunned(node));
     let trusted = cluster.keyring().trusted();
     match authorize(&trusted, key, who.node, is_shunned, cluster.accepts_unknown_keys()) {
         // A peer that guesses the ID of a removed node must not learn the cluster ID.
@@ -82,10 +82,10 @@ pub(super) async fn until_untrusted(cluster: &Cluster, secured: Option<Secured>,
 }
 
 /// Waits until this node is a running part of its cluster. Other nodes may connect earlier.
-async fn until_member(cluster: &Cluster) -> &Arc<Member> {
+async fn until_joined(cluster: &Cluster) -> &Arc<JoinedNode> {
     loop {
-        match cluster.member() {
-            Some(member) => break member,
+        match cluster.joined() {
+            Some(joined) => break joined,
             None => tokio::time::sleep(MEMBER_POLL).await,
         }
     }
@@ -93,7 +93,7 @@ async fn until_member(cluster: &Cluster) -> &Arc<Member> {
 
 /// Completes if this node turns out not to be the expected one, because it lost its data and rejoined under a new ID.
 pub(super) async fn until_another(cluster: &Cluster, meant: Option<NodeId>) {
-    let us = until_member(cluster).await.identity.node;
+    let us = until_joined(cluster).await.identity.node;
     if meant.is_none_or(|meant| meant == us) {
         std::future::pending().await
     }
@@ -102,9 +102,9 @@ pub(super) async fn until_another(cluster: &Cluster, meant: Option<NodeId>) {
 /// Completes when the peer is removed from the cluster.
 pub(super) async fn until_shunned(cluster: &Cluster, node: Option<NodeId>) {
     let Some(node) = node else { return std::future::pending().await };
-    let member = until_member(cluster).await;
-    let mut applied = member.metadata.applied_end();
-    while !member.metadata.state().is_shunned(node) {
+    let joined = until_joined(cluster).await;
+    let mut applied = joined.metadata.applied_end();
+    while !joined.metadata.state().is_shunned(node) {
         if applied.changed().await.is_err() {
             return std::future::pending().await;
         }

@@ -10,7 +10,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Debug,
     ops::Range,
-    sync::{Arc, atomic::Ordering::Acquire},
+    sync::Arc,
     time::Duration,
 };
 
@@ -27,7 +27,7 @@ use tarpc::{
 use tokio::{runtime::Handle, task::JoinSet, time::Instant};
 
 use crate::{
-    Cluster, Member,
+    Cluster, JoinedNode,
     budget::{Budget, Claim},
     erasure,
     identity::Formation,
@@ -103,10 +103,10 @@ impl PeerServer {
             && let Some(node) = from.node
         {
             cluster.directory().note_connection_from(node);
-            if let Some(member) = cluster.member() {
-                member.rpc.end_backoff(node);
-                member.transport.pings.end_backoff(node);
-                member.detector.hear_connection(node, Instant::now());
+            if let Some(joined) = cluster.joined() {
+                joined.rpc.end_backoff(node);
+                joined.transport.pings.end_backoff(node);
+                joined.detector.hear_connection(node, Instant::now());
             }
         }
         let serve = async {
@@ -118,8 +118,8 @@ impl PeerServer {
         };
         tokio::select! {
             () = serve => {
-                if purpose != Purpose::Client && let (Some(member), Some(node)) = (cluster.member(), from.node) {
-                    member.detector.doubt(node);
+                if purpose != Purpose::Client && let (Some(joined), Some(node)) = (cluster.joined(), from.node) {
+                    joined.detector.doubt(node);
                 }
             }
             () = cluster.healing().abandoned() => {}
@@ -151,8 +151,8 @@ impl PeerServer {
                 return;
             }
             has_only_pings &= is_ping(&request.get().message);
-            let member = self.cluster.member().filter(|_| has_only_pings);
-            if let Some(liveness) = member.and_then(|member| member.liveness.runtime()) {
+            let joined = self.cluster.joined().filter(|_| has_only_pings);
+            if let Some(liveness) = joined.and_then(|joined| joined.liveness.runtime()) {
                 break (liveness, request);
             }
             tokio::spawn(request.execute(self.clone().serve()));
@@ -188,8 +188,8 @@ impl PeerServer {
         }
     }
 
-    fn member(&self) -> Result<&Arc<Member>, PeerFailure> {
-        self.cluster.member().ok_or(PeerFailure::NotReady)
+    fn joined(&self) -> Result<&Arc<JoinedNode>, PeerFailure> {
+        self.cluster.joined().ok_or(PeerFailure::NotReady)
     }
 }
 
@@ -221,11 +221,11 @@ impl PeerApi for PeerServer {
     }
 
     async fn join(self, _: Context, join: Join) -> Result<Joined, PeerFailure> {
-        let joined = self.cluster.admit(join).await?;
+        let admitted = self.cluster.admit(join).await?;
         if let Some(secured) = self.secured {
-            discovery::register(&self.cluster, joined.node, secured.peer_key).await?;
+            discovery::register(&self.cluster, admitted.node, secured.peer_key).await?;
         }
-        Ok(joined)
+        Ok(admitted)
     }
 
     async fn invite(self, _: Context, nodes: Vec<Address>) -> Result<NodeId, PeerFailure> {
@@ -243,69 +243,69 @@ impl PeerApi for PeerServer {
         command: MetadataCommand,
         timeout: Duration,
     ) -> Result<(MetadataReply, u64), PeerFailure> {
-        execute::here(self.member()?, &command, timeout).await
+        execute::here(self.joined()?, &command, timeout).await
     }
 
     async fn take_step(self, _: Context, request: StepRequest) -> Result<StepProgress, PeerFailure> {
-        mover::take_step(self.member()?, &request).await
+        mover::take_step(self.joined()?, &request).await
     }
 
     async fn ping(self, _: Context, from: NodeId, suspects: Vec<NodeId>, heard: bool) -> Vec<NodeId> {
         let now = Instant::now();
-        let accepts = |us: &Arc<Member>| {
+        let accepts = |us: &Arc<JoinedNode>| {
             !us.liveness.hangs(now) && us.detector.accepts_ping(from, us.peer_statuses.is_up(from), now)
         };
         // Without an identity, the caller expects the node that previously had this address. That node is gone.
-        if self.cluster.identity().is_none() || !self.cluster.member().is_none_or(accepts) {
+        if self.cluster.identity().is_none() || !self.cluster.joined().is_none_or(accepts) {
             return std::future::pending().await;
         }
-        let hear = |member: &Arc<Member>| member.detector.hear_ping(from, suspects, heard, now);
-        self.cluster.member().map(hear).unwrap_or_default()
+        let hear = |joined: &Arc<JoinedNode>| joined.detector.hear_ping(from, suspects, heard, now);
+        self.cluster.joined().map(hear).unwrap_or_default()
     }
 
     async fn log_tails(self, _: Context, partitions: Vec<PartitionId>) -> Vec<Option<LogTail>> {
-        self.cluster.member().map(|member| member.log_tails(&partitions)).unwrap_or_default()
+        self.cluster.joined().map(|joined| joined.log_tails(&partitions)).unwrap_or_default()
     }
 
     async fn metadata_end(self, _: Context) -> Result<u64, PeerFailure> {
-        sync::here(self.member()?).await
+        sync::here(self.joined()?).await
     }
 
     async fn survey(self, _: Context, partitions: Vec<PartitionId>) -> Result<Findings, PeerFailure> {
-        let member = self.member()?;
-        Ok(member.survey(&partitions))
+        let joined = self.joined()?;
+        Ok(joined.survey(&partitions))
     }
 
     async fn status(self, _: Context, known: Option<u64>) -> Result<VersionedStatus, PeerFailure> {
-        let member = self.member()?;
-        Ok(member.versioned_status(known))
+        let joined = self.joined()?;
+        Ok(joined.versioned_status(known))
     }
 
     async fn status_changes(self, _: Context, request: StatusRequest) -> Result<StatusChanges, PeerFailure> {
-        Ok(self.member()?.status_changes(request))
+        Ok(self.joined()?.status_changes(request))
     }
 
     async fn report(self, _: Context) -> Result<NodeReport, PeerFailure> {
-        Ok(self.member()?.report())
+        Ok(self.joined()?.report())
     }
 
     async fn report_with_listeners(self, _: Context) -> Result<(NodeReport, Listeners), PeerFailure> {
-        let member = self.member()?;
-        Ok((member.report(), member.own_listeners()))
+        let joined = self.joined()?;
+        Ok((joined.report(), joined.own_listeners()))
     }
 
     async fn report_with_machine(self, _: Context) -> Result<(NodeReport, Listeners, Machine), PeerFailure> {
-        let member = self.member()?;
-        Ok((member.report(), member.own_listeners(), self.cluster.machine(member)))
+        let joined = self.joined()?;
+        Ok((joined.report(), joined.own_listeners(), self.cluster.machine(joined)))
     }
 
     async fn report_with_vitals(self, _: Context) -> Result<(NodeReport, Listeners, Machine, Vitals), PeerFailure> {
-        let member = self.member()?;
-        Ok((member.report(), member.own_listeners(), self.cluster.machine(member), member.healing.own()))
+        let joined = self.joined()?;
+        Ok((joined.report(), joined.own_listeners(), self.cluster.machine(joined), joined.healing.own()))
     }
 
     async fn has_caught_up(self, _: Context) -> bool {
-        self.member().is_ok_and(|member| member.has_caught_up.load(Acquire))
+        self.joined().is_ok_and(|joined| joined.startup.has_caught_up())
     }
 
     async fn rejoin(self, _: Context, request: Rejoin) -> Result<(Joined, PeersRow), PeerFailure> {
@@ -321,8 +321,8 @@ impl PeerApi for PeerServer {
     }
 
     async fn anonymous_clients(self, _: Context) -> Result<Vec<AnonymousClient>, PeerFailure> {
-        let member = self.member()?;
-        Ok(self.clients.anonymous_clients(member))
+        let joined = self.joined()?;
+        Ok(self.clients.anonymous_clients(joined))
     }
 
     async fn newer_keys(self, _: Context, revision: u64) -> Option<PeersRow> {
@@ -331,7 +331,7 @@ impl PeerApi for PeerServer {
     }
 
     async fn reached_without_tls(self, _: Context) -> Result<Vec<NodeId>, PeerFailure> {
-        Ok(tls_migration::reached_without_tls(self.member()?).await)
+        Ok(tls_migration::reached_without_tls(self.joined()?).await)
     }
 
     async fn introduce(self, _: Context, proof: Proof) -> Result<(Hello, Proof), PeerFailure> {
@@ -353,16 +353,16 @@ impl PeerApi for PeerServer {
     }
 
     async fn record(self, _: Context, records: Vec<AuditRecord>) -> Result<(), PeerFailure> {
-        let member = self.member()?;
-        self.clients.append_audit(member, &records).await
+        let joined = self.joined()?;
+        self.clients.append_audit(joined, &records).await
     }
 
     async fn metadata_progress(self, _: Context) -> Result<GroupProgress, PeerFailure> {
-        progress::here(self.member()?).await
+        progress::here(self.joined()?).await
     }
 
     async fn hand_over(self, _: Context, to: BTreeMap<PartitionId, NodeId>) -> Result<Vec<PartitionId>, PeerFailure> {
-        Ok(on_request::here(self.member()?, &to).await)
+        Ok(on_request::here(self.joined()?, &to).await)
     }
 
     async fn erase(self, context: Context, partition: PartitionId, index: u64) -> bool {
@@ -370,33 +370,33 @@ impl PeerApi for PeerServer {
     }
 
     async fn try_erase(self, _: Context, partition: PartitionId, index: u64) -> Result<bool, String> {
-        let Ok(member) = self.member() else { return Ok(false) };
-        erasure::here(member, partition, index).await
+        let Ok(joined) = self.joined() else { return Ok(false) };
+        erasure::here(joined, partition, index).await
     }
 
     async fn key_placements(self, _: Context, topics: BTreeSet<TopicId>) -> Vec<(PartitionId, KeyPlacement, bool)> {
-        let Ok(member) = self.member() else { return Vec::new() };
-        Box::pin(member.own_key_placements(&topics)).await
+        let Ok(joined) = self.joined() else { return Vec::new() };
+        Box::pin(joined.own_key_placements(&topics)).await
     }
 
     async fn incomplete_replicas(self, _: Context, replicas: Vec<ReplicaId>) -> Result<Vec<ReplicaId>, PeerFailure> {
-        Ok(self.member()?.incomplete_replicas(replicas))
+        Ok(self.joined()?.incomplete_replicas(replicas))
     }
 
     async fn transaction_call(self, _: Context, request: Bytes) -> Result<Bytes, PeerFailure> {
-        self.clients.transaction_call(self.member()?, request).await
+        self.clients.transaction_call(self.joined()?, request).await
     }
 
     async fn archive_call(self, _: Context, request: Bytes) -> Result<Bytes, PeerFailure> {
-        self.clients.archive_call(self.member()?, request).await
+        self.clients.archive_call(self.joined()?, request).await
     }
 
     async fn record_ends(self, _: Context, partitions: BTreeSet<PartitionId>) -> BTreeMap<PartitionId, Range<u64>> {
-        let Ok(member) = self.member() else { return BTreeMap::new() };
-        Box::pin(member.own_record_ends(&partitions)).await
+        let Ok(joined) = self.joined() else { return BTreeMap::new() };
+        Box::pin(joined.own_record_ends(&partitions)).await
     }
 
     async fn stable_ends(self, _: Context) -> Vec<(PartitionId, u64)> {
-        self.member().map(|member| member.own_stable_ends()).unwrap_or_default()
+        self.joined().map(|joined| joined.own_stable_ends()).unwrap_or_default()
     }
 }

@@ -16,7 +16,7 @@ use quorate_metadata::{Assignment, MetadataCommand, MetadataState, MoveRow, Move
 use quorate_protocol::ReplicaRole;
 use tokio::time::Instant;
 
-use crate::Member;
+use crate::JoinedNode;
 
 /// The time for which a new replica must have failed before its reassignment is canceled: its node may be restarting
 /// it.
@@ -56,9 +56,9 @@ struct Pause {
 
 impl FailedMoves {
     /// Returns the commands for the reassignments to cancel now.
-    pub(crate) fn cancellations(&mut self, member: &Member, state: &MetadataState) -> Vec<MetadataCommand> {
-        let live = member.storing_nodes();
-        self.cancellations_at(state, &live, |add| has_failed(member, add), Instant::now())
+    pub(crate) fn cancellations(&mut self, joined: &JoinedNode, state: &MetadataState) -> Vec<MetadataCommand> {
+        let live = joined.storing_nodes();
+        self.cancellations_at(state, &live, |add| has_failed(joined, add), Instant::now())
     }
 
     fn cancellations_at(
@@ -141,14 +141,14 @@ impl FailedMoves {
 }
 
 /// Returns true if a replica's node reports it as failed.
-fn has_failed(member: &Member, replica: Assignment) -> bool {
-    if replica.node == member.identity.node {
-        return member.replicas.has_failed(replica.replica);
+fn has_failed(joined: &JoinedNode, replica: Assignment) -> bool {
+    if replica.node == joined.identity.node {
+        return joined.replicas.has_failed(replica.replica);
     }
     let failed = |_, status: &crate::health::node_status::NodeStatus| {
         status.replicas.get(replica.replica).is_some_and(|known| known.role == ReplicaRole::Failed)
     };
-    member.peer_statuses.with_status(replica.node, failed).unwrap_or_default()
+    joined.peer_statuses.with_status(replica.node, failed).unwrap_or_default()
 }
 
 #[cfg(test)]

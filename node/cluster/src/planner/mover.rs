@@ -16,7 +16,7 @@ use quorate_raft::{PartitionReplica, Role, StepError, StepProgress};
 use tokio::{task::JoinSet, time::Instant};
 
 use crate::{
-    Member,
+    JoinedNode,
     metadata::leader_ticks::LeaderTicks,
     peers::{PeerFailure, StepRequest},
 };
@@ -38,7 +38,7 @@ const METADATA_WAIT: Duration = Duration::from_secs(1);
 const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Drives all reassignments while this node leads the metadata group.
-pub(crate) async fn drive_moves(member: Arc<Member>) {
+pub(crate) async fn drive_moves(joined: Arc<JoinedNode>) {
     // One task per reassignment, so that one that hangs does not block the others.
     let mut driven = JoinSet::<(PartitionId, bool)>::new();
     let mut in_work = BTreeSet::new();
@@ -46,12 +46,12 @@ pub(crate) async fn drive_moves(member: Arc<Member>) {
     let mut ticks = LeaderTicks::new(INTERVAL);
     let mut last_step = None::<Instant>;
     loop {
-        let leads = member.metadata.raft().status().role == Role::Leader;
+        let leads = joined.metadata.raft().status().role == Role::Leader;
         let is_flowing = last_step.is_some_and(|at| at.elapsed() < INTERVAL);
-        if leads && is_flowing && member.metadata.state().moves().nth(ASKED_AT_ONCE).is_some() {
+        if leads && is_flowing && joined.metadata.state().moves().nth(ASKED_AT_ONCE).is_some() {
             tokio::time::sleep(BACKLOG_INTERVAL).await;
         } else {
-            ticks.tick(&member).await;
+            ticks.tick(&joined).await;
         }
         while let Some(done) = driven.try_join_next() {
             match done {
@@ -64,16 +64,16 @@ pub(crate) async fn drive_moves(member: Arc<Member>) {
             }
         }
         // Read the index first, so that the reassignments are at least as new.
-        let metadata_index = member.metadata.applied_end().borrow().saturating_sub(1);
-        let mut moves = due(member.metadata.state().moves());
+        let metadata_index = joined.metadata.applied_end().borrow().saturating_sub(1);
+        let mut moves = due(joined.metadata.state().moves());
         // Rotate the starting point, so that stalled reassignments do not block the others.
         let from = turn % moves.len().max(1);
         moves.rotate_left(from);
         turn = turn.wrapping_add(ASKED_AT_ONCE);
         for row in moves {
             if in_work.len() < ASKED_AT_ONCE && in_work.insert(row.partition) {
-                let member = member.clone();
-                driven.spawn(async move { (row.partition, drive(&member, row, metadata_index).await) });
+                let joined = joined.clone();
+                driven.spawn(async move { (row.partition, drive(&joined, row, metadata_index).await) });
             }
         }
     }
@@ -96,15 +96,15 @@ fn due<'a>(moves: impl Iterator<Item = &'a MoveRow>) -> Vec<MoveRow> {
 }
 
 /// Requests the current step, and returns true if it is complete.
-async fn drive(member: &Arc<Member>, row: MoveRow, metadata_index: u64) -> bool {
+async fn drive(joined: &Arc<JoinedNode>, row: MoveRow, metadata_index: u64) -> bool {
     let request = StepRequest { row, metadata_index };
-    match ask(member, &request).await {
+    match ask(joined, &request).await {
         Ok(done @ (StepProgress::Done | StepProgress::TooLate)) => {
             let command = match done {
                 StepProgress::TooLate => MetadataCommand::ResumeMove { row },
                 _ => MetadataCommand::AdvanceMove { done: row },
             };
-            match member.execute(&command, Instant::now() + member.delays.extended(RECORD_TIMEOUT)).await {
+            match joined.execute(&command, Instant::now() + joined.delays.extended(RECORD_TIMEOUT)).await {
                 Ok((reply, _)) => {
                     tracing::info!(partition = %row.partition, step = ?row.step, ?reply, "completed a reassignment step");
                     return true;
@@ -123,17 +123,17 @@ async fn drive(member: &Arc<Member>, row: MoveRow, metadata_index: u64) -> bool 
 }
 
 /// Sends the request to the leader of the partition, on this node or another one.
-async fn ask(member: &Arc<Member>, request: &StepRequest) -> Result<StepProgress, PeerFailure> {
+async fn ask(joined: &Arc<JoinedNode>, request: &StepRequest) -> Result<StepProgress, PeerFailure> {
     let partition = request.row.partition;
-    let here = running(member, partition).is_some_and(|replica| replica.raft().status().role == Role::Leader);
+    let here = running(joined, partition).is_some_and(|replica| replica.raft().status().role == Role::Leader);
     if here {
-        return take_step(member, request).await;
+        return take_step(joined, request).await;
     }
-    let leader = member.reported_leader(partition).ok_or(PeerFailure::NotPartitionLeader(None))?;
-    if leader == member.identity.node {
+    let leader = joined.reported_leader(partition).ok_or(PeerFailure::NotPartitionLeader(None))?;
+    if leader == joined.identity.node {
         return Err(PeerFailure::NotPartitionLeader(None));
     }
-    let client = member.rpc.get(leader).await.map_err(PeerFailure::Unknown)?;
+    let client = joined.rpc.get(leader).await.map_err(PeerFailure::Unknown)?;
     match client.take_step(crate::peers::within(STEP_TIMEOUT), *request).await {
         Ok(response) => response,
         Err(error) => {
@@ -144,21 +144,21 @@ async fn ask(member: &Arc<Member>, request: &StepRequest) -> Result<StepProgress
 }
 
 /// Returns the running replica of a partition on this node.
-fn running(member: &Member, partition: PartitionId) -> Option<Arc<PartitionReplica>> {
+fn running(joined: &JoinedNode, partition: PartitionId) -> Option<Arc<PartitionReplica>> {
     // During a reassignment this node may run two replicas of the partition: prefer the leader.
-    let mut groups = member.replicas.running_of(partition);
+    let mut groups = joined.replicas.running_of(partition);
     groups.sort_by_key(|replica| replica.raft().status().role != Role::Leader);
     groups.into_iter().next()
 }
 
 /// Executes a reassignment step as the partition leader, if the reassignment is still at that step.
-pub(crate) async fn take_step(member: &Member, request: &StepRequest) -> Result<StepProgress, PeerFailure> {
+pub(crate) async fn take_step(joined: &JoinedNode, request: &StepRequest) -> Result<StepProgress, PeerFailure> {
     let StepRequest { row, metadata_index } = request;
-    let known = member.metadata.wait_applied(*metadata_index, member.delays.extended(METADATA_WAIT)).await;
-    if !known || member.metadata.state().move_of(row.partition) != Some(row) {
+    let known = joined.metadata.wait_applied(*metadata_index, joined.delays.extended(METADATA_WAIT)).await;
+    if !known || joined.metadata.state().move_of(row.partition) != Some(row) {
         return Err(PeerFailure::Outdated);
     }
-    let replica = running(member, row.partition).ok_or(PeerFailure::NotPartitionLeader(None))?;
+    let replica = running(joined, row.partition).ok_or(PeerFailure::NotPartitionLeader(None))?;
     // The leader would stop when the new replica needs the lost entries.
     if row.step == MoveStep::Adding && row.add.is_some() && replica.raft().status().damage.is_some() {
         return Err(PeerFailure::Refused("the log of the leader is damaged".to_owned()));
@@ -166,7 +166,7 @@ pub(crate) async fn take_step(member: &Member, request: &StepRequest) -> Result<
     // Raft would choose a successor without knowing which replicas are damaged or unfit.
     if row.step == MoveStep::Switching
         && row.drop.is_some_and(|drop| drop.replica == replica.raft().id())
-        && let Some(to) = member.successor(replica.raft())
+        && let Some(to) = joined.successor(replica.raft())
         && replica.raft().hand_over_if_it_keeps_up(to).await
     {
         return Err(PeerFailure::NotPartitionLeader(None));

@@ -6,28 +6,28 @@ use std::{sync::Arc, time::Duration};
 use quorate_metadata::{MetadataCommand, MetadataReply, MetadataState, PeerSecurity, PeersRow};
 use tokio::time::Instant;
 
-use crate::{Member, metadata::leader_ticks::LeaderTicks, peer_keys::tls_migration::obstacles};
+use crate::{JoinedNode, metadata::leader_ticks::LeaderTicks, peer_keys::tls_migration::obstacles};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Enforces mutual TLS if the cluster is migrating to TLS or was formed with it. Runs on the metadata leader.
-pub(crate) async fn require_mutual_tls(member: Arc<Member>) {
+pub(crate) async fn require_mutual_tls(joined: Arc<JoinedNode>) {
     let mut ticks = LeaderTicks::new(INTERVAL);
     loop {
-        ticks.tick(&member).await;
-        let state = member.metadata.state();
+        ticks.tick(&joined).await;
+        let state = joined.metadata.state();
         let revision = state.peers().revision;
-        let is_due = match next(&state, &member.keyring().trusted()) {
+        let is_due = match next(&state, &joined.keyring().trusted()) {
             Next::Nothing => false,
             Next::Seal => true,
-            Next::SealOnceMoved => obstacles(&member).await.is_empty(),
+            Next::SealOnceMoved => obstacles(&joined).await.is_empty(),
         };
         if !is_due {
             continue;
         }
         let command = MetadataCommand::SetPeerSecurity { revision: Some(revision), security: PeerSecurity::Sealed };
-        match member.execute(&command, Instant::now() + CHANGE_TIMEOUT).await {
+        match joined.execute(&command, Instant::now() + CHANGE_TIMEOUT).await {
             Ok((MetadataReply::PeerSecuritySet, _)) => {
                 tracing::info!("mutual TLS between nodes is now required: only nodes with registered keys can connect");
             }

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::{failed_moves::FailedMoves, suspect_replicas::SuspectReplicas, system_topics};
 use crate::{
-    Cluster, Member,
+    Cluster, JoinedNode,
     healing::rebuilds::Rebuilds,
     metadata::leader_ticks::{LeaderTicks, Leadership},
     peers::Fitness,
@@ -62,7 +62,7 @@ impl LastPlan {
 }
 
 /// Plans and starts reassignments while this node leads the metadata group.
-pub(crate) async fn plan_moves(cluster: Arc<Cluster>, member: Arc<Member>) {
+pub(crate) async fn plan_moves(cluster: Arc<Cluster>, joined: Arc<JoinedNode>) {
     let mut planned: Option<LastPlan> = None;
     // New replicas whose reassignments were canceled at the switching step. Each is canceled only once: if it is
     // already a voter, its reassignment continues.
@@ -72,29 +72,29 @@ pub(crate) async fn plan_moves(cluster: Arc<Cluster>, member: Arc<Member>) {
     let mut rebuilds = Rebuilds::default();
     let mut ticks = LeaderTicks::new(INTERVAL);
     loop {
-        if ticks.tick(&member).await == Leadership::Gained {
+        if ticks.tick(&joined).await == Leadership::Gained {
             planned = None;
             rebuilds = Rebuilds::default();
         }
-        rebuilds.advance(&cluster, &member, failed_moves.paused()).await;
-        let state = member.metadata.state();
+        rebuilds.advance(&cluster, &joined, failed_moves.paused()).await;
+        let state = joined.metadata.state();
         let moved: BTreeSet<ReplicaId> = state.moves().filter_map(|row| Some(row.add?.replica)).collect();
         asked_back.retain(|replica| moved.contains(replica));
-        let cancellations = failed_moves.cancellations(&member, &state);
-        let replaced = suspects.replacements(&member, &state);
-        for command in due(&member, &state, &mut asked_back).into_iter().chain(cancellations).chain(replaced) {
-            change(&member, &command).await;
+        let cancellations = failed_moves.cancellations(&joined, &state);
+        let replaced = suspects.replacements(&joined, &state);
+        for command in due(&joined, &state, &mut asked_back).into_iter().chain(cancellations).chain(replaced) {
+            change(&joined, &command).await;
         }
         let outlook = Outlook {
-            applied_end: *member.metadata.applied_end().borrow(),
-            state: member.metadata.state(),
-            live: member.storing_nodes().into_iter().collect(),
+            applied_end: *joined.metadata.applied_end().borrow(),
+            state: joined.metadata.state(),
+            live: joined.storing_nodes().into_iter().collect(),
             paused: failed_moves.paused(),
         };
         if planned.as_ref().is_some_and(|last| last.holds_for(&outlook)) {
             continue;
         }
-        if let Some(outcome) = begin(&member, outlook.paused.clone(), failed_moves.awaits_paused()).await {
+        if let Some(outcome) = begin(&joined, outlook.paused.clone(), failed_moves.awaits_paused()).await {
             planned = Some(LastPlan { outlook, at: Instant::now(), outcome });
         }
     }
@@ -102,49 +102,49 @@ pub(crate) async fn plan_moves(cluster: Arc<Cluster>, member: Arc<Member>) {
 
 /// Returns the changes that need no plan: canceling reassignments to leaving nodes, unregistering leaving nodes that
 /// have no replicas, raising the metadata level, and adjusting the internal topics.
-fn due(member: &Member, state: &MetadataState, asked_back: &mut BTreeSet<ReplicaId>) -> Vec<MetadataCommand> {
+fn due(joined: &JoinedNode, state: &MetadataState, asked_back: &mut BTreeSet<ReplicaId>) -> Vec<MetadataCommand> {
     let is_leaving = |node: NodeId| state.node(node).is_some_and(|row| row.leaving.is_some());
     let taken_back = state.moves().filter(|row| match (row.step, row.add) {
         (MoveStep::Adding | MoveStep::CatchingUp, Some(add)) => is_leaving(add.node),
         // If the leaving node is up, the reassignment may finish: the replica is then reassigned again.
         (MoveStep::Switching, Some(add)) => {
-            is_leaving(add.node) && !member.peer_statuses.is_up(add.node) && asked_back.insert(add.replica)
+            is_leaving(add.node) && !joined.peer_statuses.is_up(add.node) && asked_back.insert(add.replica)
         }
         _ => false,
     });
     let taken_back = taken_back.map(|row| MetadataCommand::CancelMove { partition: row.partition });
     let taken_back: Vec<MetadataCommand> = taken_back.collect();
-    let members = member.metadata.raft().members();
+    let members = joined.metadata.raft().members();
     let is_member = |node: NodeId| members.voters.values().chain(members.learners.values()).any(|at| *at == node);
     let gone = state.nodes().filter(|row| row.leaving.is_some() && !state.carries(row.id));
     let gone = gone.filter(|row| members.committed && !members.joint && !is_member(row.id));
     let forgotten = gone.map(|row| MetadataCommand::ForgetNode { node: row.id });
-    let level = raise_level(member, state);
+    let level = raise_level(joined, state);
     taken_back
         .into_iter()
         .chain(forgotten)
         .chain(level)
         // A cluster that is to be restored gets its topics from the archive.
-        .chain(system_topics::due(state, &member.responsive_nodes()).into_iter().filter(|_| !member.awaits_restore()))
+        .chain(system_topics::due(state, &joined.responsive_nodes()).into_iter().filter(|_| !joined.awaits_restore()))
         .collect()
 }
 
 /// Returns the command that raises the metadata level, if that is due.
-pub(crate) fn raise_level(member: &Member, state: &MetadataState) -> Option<MetadataCommand> {
-    let level = state.level_within_reach().filter(|level| understood_by_all(member, state, *level))?;
+pub(crate) fn raise_level(joined: &JoinedNode, state: &MetadataState) -> Option<MetadataCommand> {
+    let level = state.level_within_reach().filter(|level| understood_by_all(joined, state, *level))?;
     Some(MetadataCommand::RaiseLevel { level })
 }
 
 /// Returns true if all nodes are up and report that they support a level. Their registration is not enough: a node that
 /// is down may come back with an older build.
-fn understood_by_all(member: &Member, state: &MetadataState, level: u32) -> bool {
-    let statuses = member.peer_statuses.up();
+fn understood_by_all(joined: &JoinedNode, state: &MetadataState, level: u32) -> bool {
+    let statuses = joined.peer_statuses.up();
     let supports_level = |node: NodeId| {
         let reported = statuses.get(&node).map(|status| status.levels);
-        let ours = (node == member.identity.node).then(|| member.replicas.environment().levels);
+        let ours = (node == joined.identity.node).then(|| joined.replicas.environment().levels);
         ours.or(reported).is_some_and(|levels| levels.understands(level))
     };
-    let members = member.metadata.raft().members();
+    let members = joined.metadata.raft().members();
     let of_metadata = members.voters.values().chain(members.learners.values()).copied();
     let registered = state.nodes().filter(|row| row.leaving != Some(Leaving::Dead)).map(|row| row.id);
     registered.chain(of_metadata.filter(|node| !state.is_shunned(*node))).all(supports_level)
@@ -154,8 +154,8 @@ fn understood_by_all(member: &Member, state: &MetadataState, level: u32) -> bool
 /// Unless they are only full, it moves nothing meanwhile, since that might have to be undone.
 ///
 /// A node with a successor at its address counts until it is removed: see [`MetadataState::may_lack_its_volume`].
-pub(crate) fn awaited(member: &Member, state: &MetadataState) -> Vec<NodeId> {
-    let live = member.storing_nodes();
+pub(crate) fn awaited(joined: &JoinedNode, state: &MetadataState) -> Vec<NodeId> {
+    let live = joined.storing_nodes();
     let is_missing = |row: &NodeRow| !live.contains(&row.id) && !state.healing().rebuilds.contains_key(&row.id);
     let has_successor =
         |old: &NodeRow| state.at_address_of(old.id).any(|new| new.id > old.id && live.contains(&new.id));
@@ -165,8 +165,8 @@ pub(crate) fn awaited(member: &Member, state: &MetadataState) -> Vec<NodeId> {
 
 /// Plans and starts reassignments, none of them to a paused node, and returns `None` on failure. With `awaits_paused`,
 /// replicas do not count as balanced while nodes are paused.
-async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, awaits_paused: bool) -> Option<Outcome> {
-    let planning = member.clone();
+async fn begin(joined: &Arc<JoinedNode>, paused: BTreeSet<NodeId>, awaits_paused: bool) -> Option<Outcome> {
+    let planning = joined.clone();
     let plan = move || {
         let state = planning.metadata.state();
         let awaited = awaited(&planning, &state);
@@ -201,16 +201,16 @@ async fn begin(member: &Arc<Member>, paused: BTreeSet<NodeId>, awaits_paused: bo
     let is_done = match (settled, changes.is_empty()) {
         #[cfg(feature = "planted-bugs")]
         (Some(_), _) if quorate_planted_bugs::PlantedBug::RebalanceEndsDespiteJoin.is_planted() => {
-            change(member, &MetadataCommand::SetEvening { evening: false }).await
+            change(joined, &MetadataCommand::SetEvening { evening: false }).await
         }
-        (Some(end), _) => change(member, &end).await,
+        (Some(end), _) => change(joined, &end).await,
         (None, true) => true,
-        (None, false) => change(member, &MetadataCommand::StartMoves { changes }).await,
+        (None, false) => change(joined, &MetadataCommand::StartMoves { changes }).await,
     };
     is_done.then_some(outcome)
 }
 
-impl Member {
+impl JoinedNode {
     /// Returns the partitions whose only replica is damaged. They get no other replica until the records up to the
     /// damage are trimmed.
     fn damaged_alone(&self, state: &MetadataState) -> BTreeSet<PartitionId> {
@@ -223,8 +223,8 @@ impl Member {
     }
 }
 
-async fn change(member: &Arc<Member>, command: &MetadataCommand) -> bool {
-    match member.execute(command, Instant::now() + CHANGE_TIMEOUT).await {
+async fn change(joined: &Arc<JoinedNode>, command: &MetadataCommand) -> bool {
+    match joined.execute(command, Instant::now() + CHANGE_TIMEOUT).await {
         Ok((MetadataReply::Refused(refusal), _)) => {
             tracing::debug!(?command, %refusal, "a planned change was rejected");
             true

@@ -7,12 +7,12 @@ use quorate_metadata::{Leaving, MetadataState, TopicRow};
 use quorate_protocol::Condition;
 use quorate_raft::Role;
 
-use crate::Member;
+use crate::JoinedNode;
 
 /// Returns the condition that the metadata leader reports if a removal is blocked.
-pub(crate) fn condition(member: &Member) -> Option<Condition> {
-    let leads = member.metadata.raft().status().role == Role::Leader;
-    leads.then(|| waits(&member.metadata.state())).flatten()
+pub(crate) fn condition(joined: &JoinedNode) -> Option<Condition> {
+    let leads = joined.metadata.raft().status().role == Role::Leader;
+    leads.then(|| waits(&joined.metadata.state())).flatten()
 }
 
 fn waits(state: &MetadataState) -> Option<Condition> {

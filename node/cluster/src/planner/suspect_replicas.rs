@@ -12,7 +12,7 @@ use quorate_cluster_config::{NodeId, PartitionId, ReplicaId, limits};
 use quorate_metadata::{Change, MetadataCommand, MetadataState};
 use tokio::time::Instant;
 
-use crate::Member;
+use crate::JoinedNode;
 
 /// The delay before a replica with a suspect log is replaced.
 const REPLACE_AFTER: Duration = Duration::from_secs(10);
@@ -36,8 +36,8 @@ pub(crate) struct SuspectReplicas {
 impl SuspectReplicas {
     /// Returns the command that replaces replicas that have been suspect for a while, if another replica leads the
     /// partition.
-    pub(crate) fn replacements(&mut self, member: &Member, state: &MetadataState) -> Option<MetadataCommand> {
-        let view = member.view();
+    pub(crate) fn replacements(&mut self, joined: &JoinedNode, state: &MetadataState) -> Option<MetadataCommand> {
+        let view = joined.view();
         let doubted = view.failed().filter(|(_, status)| status.in_doubt);
         let doubted = Vec::from_iter(doubted.map(|(node, status)| (node, status.partition, status.replica)));
         self.since.retain(|known, _| doubted.iter().any(|(_, _, replica)| replica == known));
@@ -61,8 +61,8 @@ impl SuspectReplicas {
             }
             let is_placed = state.places(*partition, *replica);
             let stays = state.node(*node).is_some_and(|row| row.leaving.is_none());
-            let is_led = member.reported_leader(*partition).is_some_and(|leader| leader != *node)
-                || member.replicas.leads(*partition);
+            let is_led = joined.reported_leader(*partition).is_some_and(|leader| leader != *node)
+                || joined.replicas.leads(*partition);
             if is_placed && stays && is_led && !self.replaced.contains_key(&(*node, *partition)) {
                 changes.push(Change { partition: *partition, add: Some(*node), drop: Some(*node) });
             }

@@ -11,7 +11,7 @@ use quorate_cluster_config::{NodeId, TopicConfig, TopicName, limits};
 use quorate_metadata::{MetadataCommand, MetadataRefusal, MetadataReply, MetadataState, TopicAlteration, TopicRow};
 use tokio::time::Instant;
 
-use crate::{Member, metadata::execute::ExecuteError};
+use crate::{JoinedNode, metadata::execute::ExecuteError};
 
 /// The maximum number of times that a removal lowers the replication factor: the metadata leader may raise it again in
 /// between.
@@ -65,14 +65,14 @@ fn set_factor(topic: &TopicRow, replication_factor: u32, live: &[NodeId]) -> Met
 /// undoes the first.
 ///
 /// # Errors
-/// The same as [`Member::execute`]. A rejected command is returned as a reply, not as an error.
+/// The same as [`JoinedNode::execute`]. A rejected command is returned as a reply, not as an error.
 pub async fn set_leaving(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     command: &MetadataCommand,
     deadline: Instant,
 ) -> Result<(MetadataReply, u64), ExecuteError> {
     for _ in 0..LOWERED_MAX {
-        let (reply, index) = member.execute(command, deadline).await?;
+        let (reply, index) = joined.execute(command, deadline).await?;
         let MetadataReply::Refused(MetadataRefusal::TooFewNodesLeft { node, left, topics }) = reply else {
             return Ok((reply, index));
         };
@@ -81,14 +81,14 @@ pub async fn set_leaving(
             let rejection = MetadataRefusal::TooFewNodesLeft { node, left, topics: others };
             return Ok((MetadataReply::Refused(rejection), index));
         }
-        member.metadata.wait_applied(index, limits::METADATA_WAIT_MAX).await;
-        let state = member.metadata.state();
-        let live = member.live_nodes();
+        joined.metadata.wait_applied(index, limits::METADATA_WAIT_MAX).await;
+        let state = joined.metadata.state();
+        let live = joined.live_nodes();
         for topic in own.iter().filter_map(|name| state.topic_named(name)) {
-            member.execute(&set_factor(topic, left, &live), deadline).await?;
+            joined.execute(&set_factor(topic, left, &live), deadline).await?;
         }
     }
-    member.execute(command, deadline).await
+    joined.execute(command, deadline).await
 }
 
 #[cfg(test)]

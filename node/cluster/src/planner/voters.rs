@@ -14,7 +14,7 @@ use quorate_raft::{GroupMembers, Replacement, ReplacementStep, StepProgress};
 use tokio::time::Instant;
 
 use crate::{
-    Member,
+    JoinedNode,
     metadata::leader_ticks::{LeaderTicks, Leadership},
 };
 
@@ -26,29 +26,29 @@ const GONE_AFTER: Duration = Duration::from_secs(30);
 const VOTERS_MIN: usize = 3;
 
 /// Maintains the membership of the metadata group while this node leads it.
-pub(crate) async fn keep_metadata_voters(member: Arc<Member>) {
+pub(crate) async fn keep_metadata_voters(joined: Arc<JoinedNode>) {
     let mut leads_since = Instant::now();
     let mut ticks = LeaderTicks::new(INTERVAL);
     let mut has_added = false;
     loop {
         // A node has no metadata until it is added, and many may have joined at once.
-        if !std::mem::take(&mut has_added) && ticks.tick(&member).await == Leadership::Gained {
+        if !std::mem::take(&mut has_added) && ticks.tick(&joined).await == Leadership::Gained {
             leads_since = Instant::now();
         }
-        let group = member.metadata.raft();
-        let vitals = member.vitals();
+        let group = joined.metadata.raft();
+        let vitals = joined.vitals();
         let members = group.members();
         let heard = |node: NodeId| {
             // Only a voter gets the benefit of the doubt. A new leader would otherwise take long-dead nodes for candidates.
-            if !members.voters.values().any(|voter| *voter == node) && !member.peer_statuses.is_up(node) {
+            if !members.voters.values().any(|voter| *voter == node) && !joined.peer_statuses.is_up(node) {
                 return false;
             }
-            let last = member.peer_statuses.last_heard(node).map_or(leads_since, |last| last.max(leads_since));
+            let last = joined.peer_statuses.last_heard(node).map_or(leads_since, |last| last.max(leads_since));
             let is_withdrawn = vitals.get(&node).is_some_and(|of| of.is_withdrawn && of.duration >= GONE_AFTER);
-            let is_rebuilt = member.metadata.state().healing().rebuilds.contains_key(&node);
-            node == member.identity.node || last.elapsed() < GONE_AFTER && !is_withdrawn && !is_rebuilt
+            let is_rebuilt = joined.metadata.state().healing().rebuilds.contains_key(&node);
+            node == joined.identity.node || last.elapsed() < GONE_AFTER && !is_withdrawn && !is_rebuilt
         };
-        let Some((step, replacement)) = next_step(&members, &member.metadata.state(), heard) else { continue };
+        let Some((step, replacement)) = next_step(&members, &joined.metadata.state(), heard) else { continue };
         match group.take_step(step, replacement).await {
             Ok(StepProgress::Done) => {
                 has_added = step == ReplacementStep::Add;

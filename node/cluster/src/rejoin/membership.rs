@@ -18,7 +18,7 @@ use quorate_metadata::PeersRow;
 use quorate_record::crc32c;
 use serde::{Deserialize, Serialize};
 
-use crate::{Member, data_dir::sync_names, identity::Identity};
+use crate::{JoinedNode, data_dir::sync_names, identity::Identity};
 
 const FILE: &str = "membership";
 const FORMAT: u8 = 1;
@@ -89,15 +89,15 @@ impl Membership {
 }
 
 /// Keeps the file in sync with the metadata.
-pub(crate) async fn keep_membership(member: Arc<Member>, data_dir: Arc<PinnedDirectory>) {
+pub(crate) async fn keep_membership(joined: Arc<JoinedNode>, data_dir: Arc<PinnedDirectory>) {
     let mut saved = None;
-    let mut applied = member.metadata.applied_end();
-    let mut keys = member.keyring().changes();
-    let Identity { cluster, node, .. } = member.identity;
+    let mut applied = joined.metadata.applied_end();
+    let mut keys = joined.keyring().changes();
+    let Identity { cluster, node, .. } = joined.identity;
     loop {
-        let state = member.metadata.state();
+        let state = joined.metadata.state();
         let others = state.nodes().filter(|row| row.id != node).map(|row| row.place.peer_address.clone()).collect();
-        let peers = PeersRow::clone(&member.keyring().trusted());
+        let peers = PeersRow::clone(&joined.keyring().trusted());
         let current = Membership { cluster, node, others, peers, store_id: None, step: Step::Member };
         if saved.as_ref() != Some(&current) {
             let data_dir = data_dir.clone();

@@ -7,7 +7,7 @@ use quorate_log_engine::{RealVfs, Vfs};
 use quorate_raft::is_log_directory;
 
 use crate::{
-    Member,
+    JoinedNode,
     data_dir::{DataDir, JOURNAL, REPLICAS, STORE},
 };
 
@@ -33,25 +33,25 @@ pub(super) fn rename_all(data_dir: &DataDir, vfs: &dyn Vfs, old: NodeId) -> io::
 }
 
 /// Returns true if the data directory has such files. Blocks.
-pub(crate) fn exist(member: &Member) -> bool {
+pub(crate) fn exist(joined: &JoinedNode) -> bool {
     let parts: [(&dyn Vfs, _); 3] =
-        [(&*member.replicas.environment().vfs, JOURNAL), (&RealVfs, STORE), (&RealVfs, REPLICAS)];
-    let names = parts.into_iter().filter_map(|(vfs, part)| vfs.list(&member.config.data_dir.join(part)).ok());
+        [(&*joined.replicas.environment().vfs, JOURNAL), (&RealVfs, STORE), (&RealVfs, REPLICAS)];
+    let names = parts.into_iter().filter_map(|(vfs, part)| vfs.list(&joined.config.data_dir.join(part)).ok());
     names.flatten().any(|name| name.starts_with(PREFIX))
 }
 
 /// Reports such files until an operator has deleted them.
-pub(crate) async fn report_set_aside(member: Arc<Member>) {
+pub(crate) async fn report_set_aside(joined: Arc<JoinedNode>) {
     let message = format!(
         "it has set aside the corrupt data of its previous ID; once the cluster is healthy, or if the rebuild needs the space, delete {}/*/{PREFIX}* and check the disk",
-        member.config.data_dir.display()
+        joined.config.data_dir.display()
     );
     loop {
-        let of = member.clone();
+        let of = joined.clone();
         if !tokio::task::spawn_blocking(move || exist(&of)).await.unwrap_or_default() {
-            return member.set_notice("data_set_aside", None);
+            return joined.set_notice("data_set_aside", None);
         }
-        member.set_notice("data_set_aside", Some(message.clone()));
+        joined.set_notice("data_set_aside", Some(message.clone()));
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }

@@ -16,7 +16,7 @@ use quorate_raft::{BandwidthLimit, CleanerLimits, CompactionStatus, PartitionRep
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    Member,
+    JoinedNode,
     log_limit::Kind,
     registry::{Cleaner, PassEnd},
 };
@@ -31,11 +31,11 @@ static PASS_FAILED: Kind =
     Kind::new(|times, error| tracing::warn!(%error, times, "a compaction pass has failed and will be retried"));
 
 /// Compacts the partitions that this node leads.
-pub(crate) async fn compact_partitions(member: Arc<Member>) {
-    let config = &member.config.compaction;
+pub(crate) async fn compact_partitions(joined: Arc<JoinedNode>) {
+    let config = &joined.config.compaction;
     let memory_bytes = usize::try_from(config.memory).unwrap_or(usize::MAX) / Cleaner::PASSES_AT_ONCE;
     let limits = CleanerLimits { memory_bytes, pace: BandwidthLimit::new(config.bytes_per_second) };
-    join(find_due_passes(&member), join_all((0..Cleaner::PASSES_AT_ONCE).map(|_| run_passes(&member, &limits)))).await;
+    join(find_due_passes(&joined), join_all((0..Cleaner::PASSES_AT_ONCE).map(|_| run_passes(&joined, &limits)))).await;
 }
 
 /// Returns the partition and the topic of a replica, unless the topic was deleted or this node does not know it yet.
@@ -48,22 +48,22 @@ fn is_compacted(state: &MetadataState, replica: &PartitionReplica) -> bool {
     topic_of(state, replica).is_some_and(|(_, topic)| state.topic_options(topic.id).is_compacted())
 }
 
-async fn find_due_passes(member: &Member) {
-    let mut ticks = every(member.config.compaction.check_interval);
+async fn find_due_passes(joined: &JoinedNode) {
+    let mut ticks = every(joined.config.compaction.check_interval);
     let mut compacted = BTreeSet::new();
     loop {
         tokio::select! {
             _ = ticks.tick() => {}
-            () = member.cleaner.check_requested.notified() => {}
+            () = joined.cleaner.check_requested.notified() => {}
         }
-        let state = member.metadata.state();
+        let state = joined.metadata.state();
         // The replicas of a topic that is no longer compacted are checked once more, which resets their status.
         let mut topics = std::mem::replace(
             &mut compacted,
             state.topics_with(TopicOptions::is_compacted).map(|topic| topic.id).collect(),
         );
         topics.extend(&compacted);
-        let replicas = member.replicas.running_in(topics.into_iter().filter_map(|topic| state.topic(topic)));
+        let replicas = joined.replicas.running_in(topics.into_iter().filter_map(|topic| state.topic(topic)));
         let mut due = BTreeMap::new();
         for some in replicas.chunks(CHECKED_AT_ONCE) {
             let checks = some.iter().map(|replica| {
@@ -73,31 +73,31 @@ async fn find_due_passes(member: &Member) {
             });
             due.extend(join_all(checks).await.into_iter().flatten());
         }
-        member.cleaner.set_due(&due, Instant::now());
-        member.task_conditions.set(CONDITION, condition(member));
+        joined.cleaner.set_due(&due, Instant::now());
+        joined.task_conditions.set(CONDITION, condition(joined));
     }
 }
 
-async fn run_passes(member: &Member, limits: &CleanerLimits) {
+async fn run_passes(joined: &JoinedNode, limits: &CleanerLimits) {
     loop {
-        let replica = member.cleaner.next().await;
-        let end = run_pass(member, replica, limits).await.unwrap_or(PassEnd::Abandoned);
-        member.cleaner.end(replica, end, Instant::now());
+        let replica = joined.cleaner.next().await;
+        let end = run_pass(joined, replica, limits).await.unwrap_or(PassEnd::Abandoned);
+        joined.cleaner.end(replica, end, Instant::now());
     }
 }
 
 /// Returns `None` if the pass has neither completed nor failed.
-async fn run_pass(member: &Member, id: ReplicaId, limits: &CleanerLimits) -> Option<PassEnd> {
-    let replica = member.replicas.running(id)?;
+async fn run_pass(joined: &JoinedNode, id: ReplicaId, limits: &CleanerLimits) -> Option<PassEnd> {
+    let replica = joined.replicas.running(id)?;
     let (name, policy, segment_bytes) = {
-        let state = member.metadata.state();
+        let state = joined.metadata.state();
         let (partition, topic) = topic_of(&state, &replica)?;
         let name = format!("partition {} of {}", partition.index, topic.name);
         (name, state.topic_options(topic.id).compaction()?, topic.config.segment_bytes)
     };
     let is_wanted = || {
-        let is_current = member.replicas.running(id).is_some_and(|current| Arc::ptr_eq(&current, &replica));
-        is_current && replica.check_leader().is_ok() && is_compacted(&member.metadata.state(), &replica)
+        let is_current = joined.replicas.running(id).is_some_and(|current| Arc::ptr_eq(&current, &replica));
+        is_current && replica.check_leader().is_ok() && is_compacted(&joined.metadata.state(), &replica)
     };
     let cancelled = async {
         while is_wanted() {
@@ -138,11 +138,11 @@ async fn run_pass(member: &Member, id: ReplicaId, limits: &CleanerLimits) -> Opt
 }
 
 /// Describes the first partition whose pass has failed, or else the first one that is overdue.
-fn condition(member: &Member) -> Option<Condition> {
-    let mut affected = member.compacted_partitions();
-    affected.retain(|(_, status)| status.failure.is_some() || member.is_compaction_overdue(status));
+fn condition(joined: &JoinedNode) -> Option<Condition> {
+    let mut affected = joined.compacted_partitions();
+    affected.retain(|(_, status)| status.failure.is_some() || joined.is_compaction_overdue(status));
     let (partition, status) = affected.iter().min_by_key(|(_, status)| status.failure.is_none())?;
-    let topic = member.metadata.state().topic(partition.topic)?.name.to_string();
+    let topic = joined.metadata.state().topic(partition.topic)?.name.to_string();
     let others = match affected.len() - 1 {
         0 => String::new(),
         count => format!(" (and of {count} more)"),
@@ -155,10 +155,10 @@ fn condition(member: &Member) -> Option<Condition> {
     };
     let message = format!("the compaction of partition {} of {topic}{others} {problem}", partition.index);
     // The node still serves writes and reads.
-    Some(Condition { unhealthy: false, ..member.unhealthy(CONDITION, message) })
+    Some(Condition { unhealthy: false, ..joined.unhealthy(CONDITION, message) })
 }
 
-impl Member {
+impl JoinedNode {
     /// Returns the state of compaction in the partitions of compacted topics that this node leads.
     pub fn compacted_partitions(&self) -> Vec<(PartitionId, CompactionStatus)> {
         let state = self.metadata.state();

@@ -12,7 +12,7 @@ use quorate_cluster_config::{GroupId, NodeId, PartitionId, ReplicaId, TopicOptio
 use quorate_raft::{PartitionReplica, Watcher};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::{Member, log_limit::Kind};
+use crate::{JoinedNode, log_limit::Kind};
 
 /// The pause between rounds. It is short, so that records are indexed while they are still in memory.
 const INDEX_INTERVAL: Duration = Duration::from_millis(50);
@@ -37,7 +37,7 @@ struct Indexed {
     partitions: u32,
 }
 
-impl Member {
+impl JoinedNode {
     /// Returns true if another node still builds the index of a partition from the archive. As the leader, it would delay conditions.
     pub(crate) fn is_indexing(&self, node: NodeId, group: GroupId) -> bool {
         matches!(group, GroupId::Partition(id) if self.healing.reported(node, |vitals| vitals.indexing.contains(&id)))
@@ -51,40 +51,40 @@ impl Member {
     }
 }
 
-fn find_indexed(member: &Member) -> Vec<Indexed> {
-    let state = member.metadata.state();
+fn find_indexed(joined: &JoinedNode) -> Vec<Indexed> {
+    let state = joined.metadata.state();
     let indexed = |replica: &Arc<PartitionReplica>| {
         let GroupId::Partition(partition) = replica.raft().group_id() else { return None };
-        member.indexed_partitions(partition).map(|partitions| Indexed {
+        joined.indexed_partitions(partition).map(|partitions| Indexed {
             replica: replica.clone(),
             partition,
             partitions,
         })
     };
-    member.replicas.running_in(state.topics_with(TopicOptions::has_key_index)).iter().filter_map(indexed).collect()
+    joined.replicas.running_in(state.topics_with(TopicOptions::has_key_index)).iter().filter_map(indexed).collect()
 }
 
 /// Indexes new records, merges runs, and deletes the indexes that are no longer needed.
-pub(crate) async fn keep_key_indexes(member: Arc<Member>) {
+pub(crate) async fn keep_key_indexes(joined: Arc<JoinedNode>) {
     let failures = Failures::default();
     join4(
-        index_records(&member, &failures),
-        index_archived(&member, &failures),
-        merge_runs(&member),
-        super::key_placement::keep_current(&member),
+        index_records(&joined, &failures),
+        index_archived(&joined, &failures),
+        merge_runs(&joined),
+        super::key_placement::keep_current(&joined),
     )
     .await;
 }
 
-async fn index_records(member: &Arc<Member>, failures: &Failures) {
+async fn index_records(joined: &Arc<JoinedNode>, failures: &Failures) {
     let mut before = BTreeSet::new();
     let mut next_sweep = Instant::now();
     loop {
-        let indexed = find_indexed(member);
+        let indexed = find_indexed(joined);
         let next_check = Instant::now() + CHECK_INTERVAL;
         let now: BTreeSet<ReplicaId> = indexed.iter().map(|indexed| indexed.replica.raft().id()).collect();
-        if member.replicas.all_started() && (!before.is_subset(&now) || Instant::now() >= next_sweep) {
-            sweep(member).await;
+        if joined.replicas.all_started() && (!before.is_subset(&now) || Instant::now() >= next_sweep) {
+            sweep(joined).await;
             next_sweep = Instant::now() + SWEEP_INTERVAL;
         }
         before = now;
@@ -92,7 +92,7 @@ async fn index_records(member: &Arc<Member>, failures: &Failures) {
         let mut local = BTreeMap::new();
         let mut archived = Vec::new();
         for of in &indexed {
-            let is_running = member.replicas.running(of.replica.raft().id()).is_some();
+            let is_running = joined.replicas.running(of.replica.raft().id()).is_some();
             match is_running
                 && of.replica.key_index_status(of.partitions).await.is_ok_and(|status| status.needs_archive)
             {
@@ -100,15 +100,15 @@ async fn index_records(member: &Arc<Member>, failures: &Failures) {
                 false => _ = local.insert(of.replica.raft().id(), of),
             }
         }
-        *member.indexing.lock() = archived;
-        index_until(member, &local, &mut failed, next_check).await;
-        report(member, &indexed, failed).await;
+        joined.indexing.set(archived);
+        index_until(joined, &local, &mut failed, next_check).await;
+        report(joined, &indexed, failed).await;
     }
 }
 
 /// Indexes all of these replicas once, and then those that change. Returns at `end`, or soon if another replica needs an index.
 async fn index_until(
-    member: &Member,
+    joined: &JoinedNode,
     local: &BTreeMap<ReplicaId, &Indexed>,
     failed: &mut BTreeMap<PartitionId, String>,
     mut end: Instant,
@@ -118,7 +118,7 @@ async fn index_until(
     loop {
         let mut behind = BTreeSet::new();
         for (id, Indexed { replica, partition, partitions }) in due.iter().filter_map(|id| local.get_key_value(id)) {
-            if failed.contains_key(partition) || member.replicas.running(*id).is_none() {
+            if failed.contains_key(partition) || joined.replicas.running(*id).is_none() {
                 continue;
             }
             match replica.index_keys(*partitions).await {
@@ -131,17 +131,17 @@ async fn index_until(
         }
         if !behind.is_empty() {
             tokio::task::yield_now().await;
-        } else if member.metadata.state().topics_with(TopicOptions::has_key_index).next().is_some() {
+        } else if joined.metadata.state().topics_with(TopicOptions::has_key_index).next().is_some() {
             sleep(INDEX_INTERVAL).await;
         } else {
-            let mut applied = member.metadata.applied_end();
+            let mut applied = joined.metadata.applied_end();
             applied.mark_unchanged();
             drop(timeout_at(end, async { applied.changed().await.is_ok() || pending().await }).await);
         }
-        due = member.replicas.environment().changes.take(Watcher::KeyIndexes);
+        due = joined.replicas.environment().changes.take(Watcher::KeyIndexes);
         let is_new = |id: &ReplicaId| {
-            let partition = member.replicas.partition_of(*id).filter(|_| !local.contains_key(id));
-            partition.is_some_and(|of| member.indexed_partitions(of).is_some() && !member.indexing.lock().contains(&of))
+            let partition = joined.replicas.partition_of(*id).filter(|_| !local.contains_key(id));
+            partition.is_some_and(|of| joined.indexed_partitions(of).is_some() && !joined.indexing.contains(of))
         };
         if due.iter().any(is_new) {
             end = end.min(soon);
@@ -154,15 +154,15 @@ async fn index_until(
 }
 
 /// Indexes the records that have left the disk, apart from the others, which must not wait for the store.
-async fn index_archived(member: &Member, failures: &Failures) {
+async fn index_archived(joined: &JoinedNode, failures: &Failures) {
     loop {
         let mut failed = BTreeMap::new();
-        let wanted = BTreeSet::from_iter(member.indexing.lock().clone());
+        let wanted = BTreeSet::from_iter(joined.indexing.partitions());
         let mut is_behind = false;
         for Indexed { replica, partition, partitions } in
-            if wanted.is_empty() { Vec::new() } else { find_indexed(member) }
+            if wanted.is_empty() { Vec::new() } else { find_indexed(joined) }
         {
-            if wanted.contains(&partition) && member.replicas.running(replica.raft().id()).is_some() {
+            if wanted.contains(&partition) && joined.replicas.running(replica.raft().id()).is_some() {
                 match replica.index_keys(partitions).await {
                     Ok(has_more) => is_behind |= has_more,
                     Err(error) => _ = failed.insert(partition, format!("cannot be built from the archive: {error}")),
@@ -175,7 +175,7 @@ async fn index_archived(member: &Member, failures: &Failures) {
 }
 
 /// Sets the condition for the first index that has failed or has found a misplaced key.
-async fn report(member: &Member, indexed: &[Indexed], mut problems: BTreeMap<PartitionId, String>) {
+async fn report(joined: &JoinedNode, indexed: &[Indexed], mut problems: BTreeMap<PartitionId, String>) {
     for Indexed { replica, partition, partitions } in indexed.iter().filter(|of| of.replica.check_leader().is_ok()) {
         if let Some(offset) = replica.key_index_status(*partitions).await.ok().and_then(|status| status.misplaced) {
             problems.entry(*partition).or_insert(format!(
@@ -184,7 +184,7 @@ async fn report(member: &Member, indexed: &[Indexed], mut problems: BTreeMap<Par
             ));
         }
     }
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let message = problems.iter().find_map(|(partition, problem)| {
         Some(format!(
             "the key index of partition {} of {} {problem}",
@@ -193,30 +193,30 @@ async fn report(member: &Member, indexed: &[Indexed], mut problems: BTreeMap<Par
         ))
     });
     // The node still serves all other requests.
-    let condition = |message| quorate_protocol::Condition { unhealthy: false, ..member.unhealthy(CONDITION, message) };
-    member.task_conditions.set(CONDITION, message.map(condition));
+    let condition = |message| quorate_protocol::Condition { unhealthy: false, ..joined.unhealthy(CONDITION, message) };
+    joined.task_conditions.set(CONDITION, message.map(condition));
 }
 
 /// Closes and deletes the indexes of replicas that are gone, or whose topics have none any more.
-async fn sweep(member: &Arc<Member>) {
-    let is_wanted = |member: &Member, id| {
-        member.replicas.partition_of(id).is_some_and(|partition| member.indexed_partitions(partition).is_some())
+async fn sweep(joined: &Arc<JoinedNode>) {
+    let is_wanted = |joined: &JoinedNode, id| {
+        joined.replicas.partition_of(id).is_some_and(|partition| joined.indexed_partitions(partition).is_some())
     };
-    for replica in member.replicas.all_running().iter().filter(|replica| !is_wanted(member, replica.raft().id())) {
+    for replica in joined.replicas.all_running().iter().filter(|replica| !is_wanted(joined, replica.raft().id())) {
         replica.close_key_index().await;
     }
-    let member = member.clone();
-    let remove = move || member.replicas.environment().key_indexes.remove_unwanted(|id| is_wanted(&member, id));
+    let joined = joined.clone();
+    let remove = move || joined.replicas.environment().key_indexes.remove_unwanted(|id| is_wanted(&joined, id));
     if let Ok(Err(error)) = tokio::task::spawn_blocking(remove).await {
         FAILED.count(format_args!("cannot delete unused files: {error}"));
     }
 }
 
-async fn merge_runs(member: &Member) {
+async fn merge_runs(joined: &JoinedNode) {
     loop {
         let mut has_merged = false;
-        for Indexed { replica, partition, .. } in find_indexed(member) {
-            let merged = replica.merge_key_index(member.space.available().saturating_sub(member.space.reserve())).await;
+        for Indexed { replica, partition, .. } in find_indexed(joined) {
+            let merged = replica.merge_key_index(joined.space.available().saturating_sub(joined.space.reserve())).await;
             has_merged |= merged
                 .inspect_err(|error| FAILED.count(format_args!("partition {partition}: {error}")))
                 .is_ok_and(|merged| merged);

@@ -14,8 +14,7 @@ use quorate_cluster_config::{GroupId, PartitionId, TopicId, TopicOptions};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::{
-    Member,
-    health::checked_keys::CheckedKeys,
+    JoinedNode,
     peers::{KeyPlacement, within},
 };
 
@@ -25,12 +24,9 @@ const INDEX_TIMEOUT: Duration = Duration::from_millis(500);
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 
-impl Member {
+impl JoinedNode {
     fn known_key_placement(&self, topic: TopicId) -> KeyPlacement {
-        let state = self.metadata.state();
-        let known = self.key_placements.lock();
-        let checked = known.get(&topic).filter(|checked| checked.applies_to(&state, topic));
-        checked.map_or(KeyPlacement::Indexing, |checked| checked.placement)
+        self.key_placements.get(&self.metadata.state(), topic).unwrap_or(KeyPlacement::Indexing)
     }
 
     /// Returns the placement of the keys in all partitions of an indexed topic.
@@ -89,34 +85,31 @@ impl Member {
         found.extend(responses.into_iter().flatten().flatten().flatten());
         found.sort_by_key(|(_, placement, leads)| (*placement != KeyPlacement::Indexing, *leads, *placement));
         let found: BTreeMap<_, _> = found.into_iter().map(|(id, placement, _)| (id, placement)).collect();
-        let mut known = self.key_placements.lock();
         for topic in topics.iter().copied() {
-            let Some(options) = before.shared_topic_options(topic).filter(|options| options.has_key_index()) else {
-                continue;
-            };
-            let earlier = known.get(&topic).filter(|checked| checked.applies_to(&before, topic));
             let partitions = found.range(PartitionId { topic, index: 0 }..=PartitionId { topic, index: u32::MAX });
-            match (partitions.map(|(_, placement)| *placement).max(), earlier.map(|checked| checked.placement)) {
-                (None | Some(KeyPlacement::Indexing), _) => {}
-                (Some(KeyPlacement::Correct), None) if !has_all => {}
-                (_, Some(KeyPlacement::Misplaced { partition, .. })) if !found.contains_key(&partition) => {}
-                (Some(placement), _) => _ = known.insert(topic, CheckedKeys { placement, options: options.clone() }),
-            }
+            let worst = partitions.map(|(_, placement)| *placement).max();
+            self.key_placements.update(&before, topic, |earlier| match (worst, earlier) {
+                (None | Some(KeyPlacement::Indexing), _) => None,
+                // A node that has not responded may lead the partition with a misplaced key.
+                (Some(KeyPlacement::Correct), None) if !has_all => None,
+                (_, Some(KeyPlacement::Misplaced { partition, .. })) if !found.contains_key(&partition) => None,
+                (Some(placement), _) => Some(placement),
+            });
         }
     }
 }
 
 /// Refreshes the results for the topics of this node's replicas.
-pub(super) async fn keep_current(member: &Arc<Member>) {
+pub(super) async fn keep_current(joined: &Arc<JoinedNode>) {
     loop {
         sleep(REFRESH_INTERVAL).await;
-        let state = member.metadata.state();
-        member.key_placements.lock().retain(|topic, checked| checked.applies_to(&state, *topic));
+        let state = joined.metadata.state();
+        joined.key_placements.remove_outdated(&state);
         let indexed = state.topics_with(TopicOptions::has_key_index).filter(|topic| topic.config.partitions > 1);
-        let here = indexed.filter(|topic| !member.replicas.running_in([*topic].into_iter()).is_empty());
+        let here = indexed.filter(|topic| !joined.replicas.running_in([*topic].into_iter()).is_empty());
         let topics: BTreeSet<_> = here.map(|topic| topic.id).collect();
         if !topics.is_empty() {
-            member.refresh_key_placements(&topics).await;
+            joined.refresh_key_placements(&topics).await;
         }
     }
 }

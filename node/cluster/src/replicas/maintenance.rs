@@ -10,7 +10,7 @@ use quorate_metadata::MetadataState;
 use quorate_raft::{PartitionReplica, Retention, every};
 use tokio::runtime::Handle;
 
-use crate::{Member, peers::Expulsion, registry::AnyReplica};
+use crate::{JoinedNode, peers::Expulsion, registry::AnyReplica};
 
 /// The interval between checks of the free disk space. Batches written in between are accounted for.
 const SPACE_INTERVAL: Duration = Duration::from_millis(500);
@@ -27,23 +27,23 @@ const RETAINED_AT_ONCE: usize = 16;
 
 /// Deletes records past their retention, and expires idle producers, in the partitions that this node leads. All
 /// replicas, including followers, seal their segments in time for that, because only whole segments are deleted.
-pub(crate) async fn delete_old_records(member: Arc<Member>) {
+pub(crate) async fn delete_old_records(joined: Arc<JoinedNode>) {
     // One pass seals a segment and the next finds it expired: both fit into one check interval.
-    let mut ticks = every(member.config.retention.check_interval / 2);
+    let mut ticks = every(joined.config.retention.check_interval / 2);
     let mut misses = 0_u64;
     loop {
         for expires in [true, false] {
             ticks.tick().await;
             // With stale metadata, a topic may have been protected or given a longer retention.
-            let is_current = member.refresh_metadata(REFRESH_TIMEOUT).await;
+            let is_current = joined.refresh_metadata(REFRESH_TIMEOUT).await;
             misses = if is_current { 0 } else { misses + 1 };
             // A single miss is normal at startup and during an election.
             if misses == 2 {
                 tracing::warn!("retention is suspended until the metadata leader responds");
             }
-            let groups = member.replicas.all_running();
+            let groups = joined.replicas.all_running();
             for some in groups.chunks(RETAINED_AT_ONCE) {
-                futures::future::join_all(some.iter().map(|replica| retain_one(&member, replica, is_current, expires)))
+                futures::future::join_all(some.iter().map(|replica| retain_one(&joined, replica, is_current, expires)))
                     .await;
             }
         }
@@ -62,9 +62,9 @@ pub(super) fn limit_segments(state: &MetadataState, replica: &PartitionReplica) 
     }
 }
 
-async fn retain_one(member: &Member, replica: &PartitionReplica, is_current: bool, expires: bool) {
+async fn retain_one(joined: &JoinedNode, replica: &PartitionReplica, is_current: bool, expires: bool) {
     let GroupId::Partition(partition) = replica.raft().group_id() else { return };
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     // The topic was deleted, or this node does not know it yet.
     let Some(topic) = state.topic(partition.topic) else { return };
     // A replica that was restarted has the segment size with which it was created.
@@ -74,7 +74,7 @@ async fn retain_one(member: &Member, replica: &PartitionReplica, is_current: boo
         true => Retention { time: topic.config.retention_time, bytes: topic.config.retention_bytes },
         false => Retention { time: None, bytes: None },
     };
-    let retain = replica.retain(&retention, member.config.retention.check_interval);
+    let retain = replica.retain(&retention, joined.config.retention.check_interval);
     match if is_current { retain.await } else { Ok(None) } {
         Ok(Some(log_start_offset)) => {
             tracing::info!(%partition, log_start_offset, "deleted records past their retention")
@@ -85,7 +85,7 @@ async fn retain_one(member: &Member, replica: &PartitionReplica, is_current: boo
     if !expires {
         return;
     }
-    match replica.expire_producers(member.config.retention.producer_expiry).await {
+    match replica.expire_producers(joined.config.retention.producer_expiry).await {
         Ok(0) => {}
         Ok(count) => tracing::info!(%partition, count, "expired idle producers"),
         Err(error) => tracing::debug!(%partition, %error, "cannot expire idle producers; retrying"),
@@ -93,11 +93,11 @@ async fn retain_one(member: &Member, replica: &PartitionReplica, is_current: boo
 }
 
 /// Monitors the free disk space.
-pub(crate) async fn watch_space(member: Arc<Member>) {
+pub(crate) async fn watch_space(joined: Arc<JoinedNode>) {
     let mut ticks = every(SPACE_INTERVAL);
     loop {
         ticks.tick().await;
-        let environment = member.replicas.environment().clone();
+        let environment = joined.replicas.environment().clone();
         let measure = move || environment.vfs.available_bytes(&environment.directory);
         let available = match tokio::task::spawn_blocking(measure).await {
             Ok(Ok(available)) => available,
@@ -107,8 +107,8 @@ pub(crate) async fn watch_space(member: Arc<Member>) {
             }
             Err(_) => return,
         };
-        let reserve = member.space.reserve();
-        match member.space.saw(available) {
+        let reserve = joined.space.reserve();
+        match joined.space.saw(available) {
             Some(true) => tracing::error!(
                 available,
                 reserve,
@@ -121,13 +121,13 @@ pub(crate) async fn watch_space(member: Arc<Member>) {
 }
 
 /// Repairs damaged logs from their peers, one at a time.
-pub(crate) async fn repair_damage(member: Arc<Member>) {
+pub(crate) async fn repair_damage(joined: Arc<JoinedNode>) {
     let mut ticks = every(REPAIR_INTERVAL);
     loop {
         ticks.tick().await;
-        let mut damaged: Vec<_> = member.replicas.damaged().into_iter().map(AnyReplica::Partition).collect();
-        let is_damaged = member.metadata.raft().status().damage.is_some();
-        damaged.extend(is_damaged.then(|| AnyReplica::Metadata(member.metadata.clone())));
+        let mut damaged: Vec<_> = joined.replicas.damaged().into_iter().map(AnyReplica::Partition).collect();
+        let is_damaged = joined.metadata.raft().status().damage.is_some();
+        damaged.extend(is_damaged.then(|| AnyReplica::Metadata(joined.metadata.clone())));
         for replica in damaged {
             let runtime = Handle::current();
             let repair = move || {
@@ -149,14 +149,14 @@ const MARK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Once per second: marks idle logs as durable, releases trimmed segments, and saves the commit position of each log.
 /// Stops the node if its build does not support the metadata.
-pub(crate) async fn write_committed_marks(member: Arc<Member>) {
+pub(crate) async fn write_committed_marks(joined: Arc<JoinedNode>) {
     let mut ticks = every(MARK_INTERVAL);
     loop {
         ticks.tick().await;
-        let ticking = member.clone();
+        let ticking = joined.clone();
         let ticked = tokio::task::spawn_blocking(move || ticking.replicas.tick(&ticking.metadata)).await;
-        if let Some(reason) = member.metadata.not_understood() {
-            member.directory.expel(Expulsion::NotUnderstood(reason.to_owned()));
+        if let Some(reason) = joined.metadata.not_understood() {
+            joined.directory.expel(Expulsion::NotUnderstood(reason.to_owned()));
         }
         if let Ok(Err(error)) = ticked {
             tracing::error!(%error, "cannot write the committed marks");

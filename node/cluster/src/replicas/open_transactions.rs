@@ -2,7 +2,7 @@
 
 use quorate_cluster_config::{GroupId, PartitionId};
 
-use crate::Member;
+use crate::JoinedNode;
 
 /// A partition with at least one open transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub struct HeldPartition {
     pub high_watermark: u64,
 }
 
-impl Member {
+impl JoinedNode {
     /// Returns the partitions with open transactions that this node leads.
     pub fn held_partitions(&self) -> Vec<HeldPartition> {
         let replicas = self.replicas.in_transactions();

@@ -7,18 +7,18 @@ use quorate_cluster_config::GroupId;
 use quorate_metadata::MetadataState;
 use quorate_raft::{PartitionReplica, Replacement, ReplacementStep, every};
 
-use crate::Member;
+use crate::JoinedNode;
 
 /// The interval of the loop.
 const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Removes such learners from the partitions that this node leads.
-pub(crate) async fn remove_orphan_learners(member: Arc<Member>) {
+pub(crate) async fn remove_orphan_learners(joined: Arc<JoinedNode>) {
     let mut ticks = every(INTERVAL);
     loop {
         ticks.tick().await;
-        for replica in member.replicas.with_learners() {
-            remove(&member.metadata.state(), &replica).await;
+        for replica in joined.replicas.with_learners() {
+            remove(&joined.metadata.state(), &replica).await;
         }
     }
 }

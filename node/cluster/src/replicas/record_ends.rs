@@ -15,7 +15,7 @@ use quorate_cluster_config::PartitionId;
 use quorate_raft::PartitionReplica;
 use tokio::time::{sleep, timeout};
 
-use crate::{Member, peers::within};
+use crate::{JoinedNode, peers::within};
 
 /// The first peer versions that report last stable offsets, and the ends of records.
 const STABLE_ENDS_SINCE: u16 = 15;
@@ -25,7 +25,7 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(1);
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 const CONCURRENT_SEARCHES: usize = 16;
 
-impl Member {
+impl JoinedNode {
     fn running_replica(&self, id: PartitionId) -> Option<Arc<PartitionReplica>> {
         let state = self.metadata.state();
         let placed = state.topic(id.topic)?.partitions.get(id.index as usize)?;

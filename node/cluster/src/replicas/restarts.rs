@@ -13,7 +13,7 @@ use quorate_protocol::ReplicaRole;
 use quorate_raft::{ReplicaRecord, every};
 use tokio::time::Instant;
 
-use crate::{Cluster, Member, open_files, registry::Slot};
+use crate::{Cluster, JoinedNode, open_files, registry::Slot};
 
 /// The interval of the loop, and the first pause between two attempts. The pause doubles up to [`PAUSE_MAX`].
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -40,48 +40,48 @@ impl Attempts {
 }
 
 /// Reopens replicas until the node stops.
-pub(crate) async fn restart_replicas(cluster: Arc<Cluster>, member: Arc<Member>) {
+pub(crate) async fn restart_replicas(cluster: Arc<Cluster>, joined: Arc<JoinedNode>) {
     let mut warned = false;
     let mut attempts = Attempts::default();
     let mut ticks = every(INTERVAL);
     let mut shortage_ticks = every(SHORTAGE_INTERVAL);
     loop {
         tokio::select! {
-            _ = ticks.tick() => restart_failed(&cluster, &member, &mut attempts).await,
+            _ = ticks.tick() => restart_failed(&cluster, &joined, &mut attempts).await,
             _ = shortage_ticks.tick() => {
-                let few_files = open_files::condition(&member);
+                let few_files = open_files::condition(&joined);
                 if let Some(condition) = few_files.as_ref().filter(|_| !warned) {
                     tracing::warn!(reason = condition.message, "this node may run out of file descriptors");
                 }
                 warned = few_files.is_some();
-                start_postponed(&member).await;
+                start_postponed(&joined).await;
             }
         }
     }
 }
 
-async fn restart_failed(cluster: &Cluster, member: &Arc<Member>, attempts: &mut Attempts) {
-    let metadata = member.metadata.raft().status();
-    let is_low = member.space.is_low();
-    member.space.saw_stopped(member.replicas.out_of_space().len() as u64 + u64::from(metadata.storage_full));
-    if !member.space.has_some()
-        || member.healing.probe_error.lock().as_ref().is_some_and(|error| error.kind.shortage().is_none())
+async fn restart_failed(cluster: &Cluster, joined: &Arc<JoinedNode>, attempts: &mut Attempts) {
+    let metadata = joined.metadata.raft().status();
+    let is_low = joined.space.is_low();
+    joined.space.saw_stopped(joined.replicas.out_of_space().len() as u64 + u64::from(metadata.storage_full));
+    if !joined.space.has_some()
+        || joined.healing.probe_error.lock().as_ref().is_some_and(|error| error.kind.shortage().is_none())
     {
         return attempts.0.clear();
     }
     attempts.0.retain(|_, (_, next)| next.elapsed() < PAUSE_MAX);
     let mut has_failed = false;
     let can_restart =
-        metadata.failure.is_some() && metadata.damage.is_none() && member.metadata.not_understood().is_none();
-    if can_restart && attempts.begin(member.identity.metadata_replica).is_some() {
-        has_failed |= !restart_metadata(cluster, member).await;
+        metadata.failure.is_some() && metadata.damage.is_none() && joined.metadata.not_understood().is_none();
+    if can_restart && attempts.begin(joined.identity.metadata_replica).is_some() {
+        has_failed |= !restart_metadata(cluster, joined).await;
     }
-    let postponed = member.space.postponed();
+    let postponed = joined.space.postponed();
     for status in
-        member.replicas.statuses().failed().filter(|status| status.role == ReplicaRole::Failed && !status.in_doubt)
+        joined.replicas.statuses().failed().filter(|status| status.role == ReplicaRole::Failed && !status.in_doubt)
     {
         let replica = status.replica;
-        let slot = member.replicas.slot(status.replica);
+        let slot = joined.replicas.slot(status.replica);
         let must_wait = match &slot {
             Some(Slot::Running(stopped)) => {
                 let status = stopped.raft().status();
@@ -89,27 +89,27 @@ async fn restart_failed(cluster: &Cluster, member: &Arc<Member>, attempts: &mut 
             }
             _ => postponed.contains_key(&replica),
         };
-        if must_wait || member.metadata.state().is_no_replica_of(replica, status.partition) {
+        if must_wait || joined.metadata.state().is_no_replica_of(replica, status.partition) {
             continue;
         }
         let Some(failed_for) = attempts.begin(replica) else { continue };
-        let is_overdue = member.healing.config.rebuild_after.is_some_and(|after| failed_for >= after);
+        let is_overdue = joined.healing.config.rebuild_after.is_some_and(|after| failed_for >= after);
         match slot {
-            Some(Slot::Running(stopped)) => member.replicas.revive(stopped).await,
+            Some(Slot::Running(stopped)) => joined.replicas.revive(stopped).await,
             // The disk works, but these files do not.
             Some(Slot::Refused(failure)) if is_overdue && failure.kind == FailureKind::Device => {
-                member.replicas.doubt(replica, failure)
+                joined.replicas.doubt(replica, failure)
             }
-            _ => _ = start(member, replica).await,
+            _ => _ = start(joined, replica).await,
         }
-        match member.replicas.has_failed(replica) {
+        match joined.replicas.has_failed(replica) {
             true => has_failed = true,
-            false => _ = member.healing.counters.reopens.fetch_add(1, Relaxed),
+            false => _ = joined.healing.counters.reopens.fetch_add(1, Relaxed),
         }
     }
     // A failed log that was set aside meanwhile would keep the journal out of use.
-    let engine = member.replicas.environment().engine.clone();
-    let journal = member.journal.clone();
+    let engine = joined.replicas.environment().engine.clone();
+    let journal = joined.journal.clone();
     if (has_failed || engine.stats().writers.journals_out_of_use > 0 && attempts.begin(JOURNAL).is_some())
         && let Ok(Err(error)) = tokio::task::spawn_blocking(move || {
             engine.replay_failed_logs().and(engine.replay_incomplete_logs(&journal))
@@ -121,27 +121,27 @@ async fn restart_failed(cluster: &Cluster, member: &Arc<Member>, attempts: &mut 
 }
 
 /// Returns true if the replica runs again.
-async fn restart_metadata(cluster: &Cluster, member: &Member) -> bool {
-    let restarted = member.metadata.restart().await.unwrap_or_else(|error| {
+async fn restart_metadata(cluster: &Cluster, joined: &JoinedNode) -> bool {
+    let restarted = joined.metadata.restart().await.unwrap_or_else(|error| {
         tracing::warn!(%error, "cannot restart the metadata replica; retrying");
         if error.kind() == FailureKind::Corrupt {
-            cluster.stop_to_rejoin(member, &error);
+            cluster.stop_to_rejoin(joined, &error);
         }
         false
     });
     if restarted {
         tracing::info!("restarted the metadata replica");
-        member.healing.counters.reopens.fetch_add(1, Relaxed);
+        joined.healing.counters.reopens.fetch_add(1, Relaxed);
     }
     restarted
 }
 
-async fn start_postponed(member: &Arc<Member>) {
-    let has_some = member.space.has_some();
-    let is_low = member.space.is_low();
-    let postponed = member.space.postponed().into_iter();
+async fn start_postponed(joined: &Arc<JoinedNode>) {
+    let has_some = joined.space.has_some();
+    let is_low = joined.space.is_low();
+    let postponed = joined.space.postponed().into_iter();
     for (replica, _) in postponed.filter(|(_, shortage)| has_some && (!is_low || *shortage == Shortage::Files)) {
-        if !start(member, replica).await {
+        if !start(joined, replica).await {
             // The other replicas would fail for the same reason.
             break;
         }
@@ -149,23 +149,23 @@ async fn start_postponed(member: &Arc<Member>) {
 }
 
 /// Starts a replica that could not start before. Returns true if it is no longer waiting for resources.
-async fn start(member: &Arc<Member>, replica: ReplicaId) -> bool {
-    let records = member.replicas.records().clone();
+async fn start(joined: &Arc<JoinedNode>, replica: ReplicaId) -> bool {
+    let records = joined.replicas.records().clone();
     let Ok(Ok(record)) = tokio::task::spawn_blocking(move || records.get(replica)).await else { return false };
     let is_wanted = |record: &ReplicaRecord| {
         let gone = match record.group {
-            GroupId::Partition(partition) => member.metadata.state().is_no_replica_of(replica, partition),
+            GroupId::Partition(partition) => joined.metadata.state().is_no_replica_of(replica, partition),
             _ => true,
         };
-        !gone && matches!(member.replicas.slot(replica), Some(Slot::Refused(_)))
+        !gone && matches!(joined.replicas.slot(replica), Some(Slot::Refused(_)))
     };
     let Some(record) = record.filter(is_wanted) else {
-        member.space.forget_postponed(replica);
+        joined.space.forget_postponed(replica);
         return true;
     };
-    if let Slot::Running(started) = member.replicas.start(&record).await {
+    if let Slot::Running(started) = joined.replicas.start(&record).await {
         tracing::info!(%replica, "started a replica that could not start before");
-        tokio::spawn(super::reconciler::initialize_group(member.clone(), started, record));
+        tokio::spawn(super::reconciler::initialize_group(joined.clone(), started, record));
     }
-    !member.space.postponed().contains_key(&replica)
+    !joined.space.postponed().contains_key(&replica)
 }

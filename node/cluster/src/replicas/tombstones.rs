@@ -12,7 +12,7 @@ use quorate_metadata::MetadataCommand;
 use quorate_raft::{KvError, every};
 use tokio::time::Instant;
 
-use crate::Member;
+use crate::JoinedNode;
 
 /// The interval of the loop.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -20,16 +20,16 @@ const INTERVAL: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Periodically asks the metadata group to remove the obsolete tombstones of this node.
-pub(crate) async fn forget_tombstones(member: Arc<Member>) {
+pub(crate) async fn forget_tombstones(joined: Arc<JoinedNode>) {
     let mut ticks = every(INTERVAL);
     loop {
         ticks.tick().await;
-        let looking = member.clone();
+        let looking = joined.clone();
         match tokio::task::spawn_blocking(move || obsolete_tombstones(&looking)).await {
             Ok(Ok(replicas)) if replicas.is_empty() => {}
             Ok(Ok(replicas)) => {
-                let command = MetadataCommand::ForgetTombstones { node: member.identity.node, replicas };
-                if let Err(error) = member.execute(&command, Instant::now() + member.delays.extended(TIMEOUT)).await {
+                let command = MetadataCommand::ForgetTombstones { node: joined.identity.node, replicas };
+                if let Err(error) = joined.execute(&command, Instant::now() + joined.delays.extended(TIMEOUT)).await {
                     tracing::debug!(%error, "cannot remove obsolete tombstones; retrying");
                 }
             }
@@ -40,14 +40,14 @@ pub(crate) async fn forget_tombstones(member: Arc<Member>) {
 }
 
 /// Returns the replicas of this node whose tombstones are obsolete. Blocks.
-fn obsolete_tombstones(member: &Member) -> Result<Vec<ReplicaId>, KvError> {
-    let state = member.metadata.state();
-    let mut replicas = member.replicas.obsolete_tombstones();
+fn obsolete_tombstones(joined: &JoinedNode) -> Result<Vec<ReplicaId>, KvError> {
+    let state = joined.metadata.state();
+    let mut replicas = joined.replicas.obsolete_tombstones();
     replicas.retain(|replica| state.tombstone(*replica).is_some());
     replicas.truncate(TOMBSTONES_PER_COMMAND_MAX);
     if !replicas.is_empty() {
         // Make this node's copy of the tombstones durable before the cluster removes them.
-        member.replicas.environment().store.flush()?;
+        joined.replicas.environment().store.flush()?;
     }
     Ok(replicas)
 }

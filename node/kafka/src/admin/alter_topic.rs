@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorate_cluster_config::TopicOptionChanges;
 use quorate_metadata::{TopicAlteration, TopicRow};
 use quorate_node_broker::{access::Access, admin};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{AlterTopicRequest, WithOptions};
 use tokio::time::Instant;
 
@@ -14,7 +14,7 @@ use crate::wire::error::KafkaError;
 
 /// Alters a topic. With `validate_only`, only checks that the change would be accepted.
 pub(super) async fn alter(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     access: &Access,
     topic: &TopicRow,
     alteration: TopicAlteration,
@@ -28,9 +28,9 @@ pub(super) async fn alter(
     let topic = AlterTopicRequest { id, name, partitions, replication_factor, retention_time, retention_bytes };
     let request = WithOptions { topic, options };
     if validate_only {
-        let command = admin::topic_alteration(member, access, request, member.responsive_nodes()).await?;
-        return dry_run(&member.metadata.state(), &command, deadline).await;
+        let command = admin::topic_alteration(joined, access, request, joined.responsive_nodes()).await?;
+        return dry_run(&joined.metadata.state(), &command, deadline).await;
     }
-    admin::alter_topic(member, access, request, deadline).await?;
+    admin::alter_topic(joined, access, request, deadline).await?;
     Ok(())
 }

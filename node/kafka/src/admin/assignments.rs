@@ -9,7 +9,7 @@ use quorate_node_broker::{
     access::Access,
     admin::{self, placement},
 };
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use tokio::time::{Instant, timeout_at};
 
 use crate::wire::{error::KafkaError, request_limits::default_deadline};
@@ -30,16 +30,16 @@ pub(super) fn nodes(state: &MetadataState, brokers: &[i32]) -> Result<Vec<NodeId
 
 /// Checks the brokers of the partitions from `first` on.
 pub(super) async fn check(
-    member: &Member,
+    joined: &JoinedNode,
     first: PartitionIndex,
     brokers: &[&[i32]],
     replication_factor: u32,
 ) -> Result<Targets, KafkaError> {
-    admin::wait_for_level(member, |state| {
+    admin::wait_for_level(joined, |state| {
         !brokers.is_empty() && state.allows_pins().is_err_and(|not_yet| not_yet.older.is_empty())
     })
     .await;
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let mut targets = Targets::new();
     for (index, brokers) in (first..).zip(brokers) {
         state.allows_pins().map_err(invalid)?;
@@ -56,7 +56,7 @@ pub(super) async fn check(
 
 /// Pins new partitions, and waits briefly until they are on their nodes and have their preferred leaders.
 pub(super) async fn apply(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     access: &Access,
     topic: TopicId,
     targets: Targets,
@@ -66,9 +66,9 @@ pub(super) async fn apply(
         return Ok(());
     }
     let partitions: BTreeSet<_> = targets.keys().map(|index| PartitionId { topic, index: *index }).collect();
-    let row = member.metadata.state().topic(topic).cloned().ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+    let row = joined.metadata.state().topic(topic).cloned().ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
     // The creation may have used up a short timeout.
-    placement::reassign(member, access, &row, targets, deadline.max(default_deadline())).await.map_err(|error| {
+    placement::reassign(joined, access, &row, targets, deadline.max(default_deadline())).await.map_err(|error| {
         invalid(format!(
             "the partitions were created, but not assigned; reassign them with kafka-reassign-partitions: {}",
             error.message
@@ -76,12 +76,12 @@ pub(super) async fn apply(
     })?;
     let until = Instant::now() + ARRIVAL_WAIT_MAX.min(deadline.saturating_duration_since(Instant::now()) / 2);
     let has_arrived = || {
-        let state = member.metadata.state();
+        let state = joined.metadata.state();
         partitions.iter().all(|id| state.pin_of(*id).is_some() && state.reassignment(*id).is_none())
     };
-    let mut applied = member.metadata.applied_end();
+    let mut applied = joined.metadata.applied_end();
     if timeout_at(until, async { while !has_arrived() && applied.changed().await.is_ok() {} }).await.is_ok() {
-        member.elect_preferred_leaders(&partitions, until).await;
+        joined.elect_preferred_leaders(&partitions, until).await;
     }
     Ok(())
 }

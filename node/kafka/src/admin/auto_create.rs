@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use quorate_cluster_config::{TopicConfig, TopicId, TopicName, limits::PARTITIONS_ON_FIRST_USE};
 use quorate_metadata::TopicAccess;
 use quorate_node_broker::{access::Access, admin};
-use quorate_node_cluster::{Member, replication_factor as own_replication_factor};
+use quorate_node_cluster::{JoinedNode, replication_factor as own_replication_factor};
 use quorate_protocol::{ApiError, CreateTopicRequest, ErrorCode, TopicInfo, WithOptions};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -21,12 +21,12 @@ const KAFKA_INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_s
 
 /// Creates the requested topics that do not exist. Failures are only logged: the client receives an unknown-topic
 /// error.
-pub(super) async fn create(member: &Arc<Member>, names: &Names, requested: impl Iterator<Item = &str> + Send) {
-    if !member.config.kafka.create_topics {
+pub(super) async fn create(joined: &Arc<JoinedNode>, names: &Names, requested: impl Iterator<Item = &str> + Send) {
+    if !joined.config.kafka.create_topics {
         return;
     }
     let deadline = default_deadline();
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let may_create =
         |name: &TopicName| !name.is_system() && names.access().on_name(&state, name) >= TopicAccess::Manage;
     let missing: Vec<TopicName> = requested
@@ -41,7 +41,7 @@ pub(super) async fn create(member: &Arc<Member>, names: &Names, requested: impl 
             ..topic_configs::defaults()
         };
         match create_with_leaders(
-            member,
+            joined,
             names.access(),
             CreateTopicRequest { name: name.clone(), config }.into(),
             deadline,
@@ -60,22 +60,22 @@ pub(super) async fn create(member: &Arc<Member>, names: &Names, requested: impl 
 
 /// Creates a topic and waits briefly for its partitions to elect leaders.
 pub(super) async fn create_with_leaders(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     access: &Access,
     request: WithOptions<CreateTopicRequest>,
     deadline: Instant,
 ) -> Result<TopicInfo, ApiError> {
-    let topic = admin::create_topic(member, access, request, deadline).await?;
+    let topic = admin::create_topic(joined, access, request, deadline).await?;
     let led = async {
-        while !has_leaders(member, topic.id) {
+        while !has_leaders(joined, topic.id) {
             sleep(POLL_INTERVAL).await;
         }
     };
-    drop(timeout_at(deadline.min(Instant::now() + member.delays.extended(LEADER_WAIT_MAX)), led).await);
+    drop(timeout_at(deadline.min(Instant::now() + joined.delays.extended(LEADER_WAIT_MAX)), led).await);
     Ok(topic)
 }
 
-fn has_leaders(member: &Member, topic: TopicId) -> bool {
-    let (_, topics) = member.look_at_topics(&member.metadata.state(), [topic]);
+fn has_leaders(joined: &JoinedNode, topic: TopicId) -> bool {
+    let (_, topics) = joined.look_at_topics(&joined.metadata.state(), [topic]);
     topics.iter().flat_map(|topic| &topic.partitions).all(|partition| partition.leader.is_some())
 }

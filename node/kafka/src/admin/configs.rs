@@ -11,7 +11,7 @@ use quorate_kafka_protocol::{
         IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
     },
 };
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 
 use super::{
     other_configs::{self, TOPIC},
@@ -31,23 +31,23 @@ use crate::{
 const RESOURCE_BYTES: usize = 8 << 10;
 
 /// Handles DescribeConfigs and encodes the response.
-pub(crate) async fn describe(session: &Session, member: &Member, frame: Frame) -> EncodedResponse {
+pub(crate) async fn describe(session: &Session, joined: &JoinedNode, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<DescribeConfigsRequest>()?;
     request_limits::check_count(request.resources.iter().map(|_| 0))?;
     let resources = distinct(request.resources, |resource| (resource.resource_type, resource.resource_name.clone()));
     let claim = session.memory().extend(claim, resources.len() * RESOURCE_BYTES).await?;
-    let response = described(member, &session.names, DescribeConfigsRequest { resources, ..request });
+    let response = described(joined, &session.names, DescribeConfigsRequest { resources, ..request });
     session.memory().encode_claimed(&header, session.throttled(response), claim).await
 }
 
-fn described(member: &Member, names: &Names, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
+fn described(joined: &JoinedNode, names: &Names, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let synonyms = request.include_synonyms;
     let documentation = request.include_documentation;
     let results = request.resources.into_iter().map(|resource| {
         let described = match resource.resource_type {
-            TOPIC => topic_configs::describe(member, names, &resource.resource_name, synonyms, documentation),
-            other => other_configs::describe(member, names, (other, &resource.resource_name), synonyms),
+            TOPIC => topic_configs::describe(joined, names, &resource.resource_name, synonyms, documentation),
+            other => other_configs::describe(joined, names, (other, &resource.resource_name), synonyms),
         };
         let DescribeConfigsRequestResource { resource_type, resource_name, configuration_keys } = resource;
         let response = DescribeConfigsResponseResource {
@@ -71,7 +71,11 @@ fn described(member: &Member, names: &Names, request: DescribeConfigsRequest) ->
 }
 
 /// Handles AlterConfigs, which replaces all configs: those that the request omits are reset to their defaults.
-pub(crate) async fn replace(member: &Arc<Member>, names: &Names, request: AlterConfigsRequest) -> AlterConfigsResponse {
+pub(crate) async fn replace(
+    joined: &Arc<JoinedNode>,
+    names: &Names,
+    request: AlterConfigsRequest,
+) -> AlterConfigsResponse {
     let mut responses = Vec::with_capacity(request.resources.len());
     for (unique, resource) in reject_duplicates(request.resources, |one| (one.resource_type, one.resource_name.clone()))
     {
@@ -79,14 +83,14 @@ pub(crate) async fn replace(member: &Arc<Member>, names: &Names, request: AlterC
         let operations: Vec<_> = given.map(|config| (config.name.as_str(), SET, config.value.as_deref())).collect();
         let changes = TopicOptionChanges::new().reset_others();
         let target = (resource.resource_type, resource.resource_name, unique);
-        responses.push(change_resource(member, names, target, changes, &operations, request.validate_only).await);
+        responses.push(change_resource(joined, names, target, changes, &operations, request.validate_only).await);
     }
     AlterConfigsResponse { responses, ..AlterConfigsResponse::default() }
 }
 
 /// Handles IncrementalAlterConfigs, which changes only the configs in the request.
 pub(crate) async fn change(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     names: &Names,
     request: IncrementalAlterConfigsRequest,
 ) -> IncrementalAlterConfigsResponse {
@@ -98,13 +102,13 @@ pub(crate) async fn change(
             given.map(|config| (config.name.as_str(), config.config_operation, config.value.as_deref())).collect();
         let changes = TopicOptionChanges::new();
         let target = (resource.resource_type, resource.resource_name, unique);
-        responses.push(change_resource(member, names, target, changes, &operations, request.validate_only).await);
+        responses.push(change_resource(joined, names, target, changes, &operations, request.validate_only).await);
     }
     IncrementalAlterConfigsResponse { responses, ..IncrementalAlterConfigsResponse::default() }
 }
 
 async fn change_resource(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     names: &Names,
     (resource_type, resource_name, unique): (i8, String, Result<(), KafkaError>),
     changes: TopicOptionChanges,
@@ -113,10 +117,10 @@ async fn change_resource(
 ) -> AlterConfigsResponseResource {
     let changed = match resource_type {
         _ if unique.is_err() => unique,
-        TOPIC => topic_configs::change(member, names, &resource_name, changes, operations, validate_only).await,
+        TOPIC => topic_configs::change(joined, names, &resource_name, changes, operations, validate_only).await,
         other => {
             let first_set = operations.iter().find(|(_, operation, _)| *operation != DELETE).map(|(name, ..)| *name);
-            other_configs::alter(member, names, (other, &resource_name), first_set)
+            other_configs::alter(joined, names, (other, &resource_name), first_set)
         }
     };
     let (error_code, error_message) = match changed {

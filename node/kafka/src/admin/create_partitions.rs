@@ -11,7 +11,7 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_metadata::TopicAlteration;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use tokio::time::Instant;
 
 use super::{alter_topic::alter, assignments};
@@ -24,14 +24,14 @@ use crate::{
 };
 
 pub(crate) async fn handle(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     names: &Names,
     request: CreatePartitionsRequest,
 ) -> CreatePartitionsResponse {
     let deadline = deadline(request.timeout_ms);
     let mut results = Vec::with_capacity(request.topics.len());
     for (unique, topic) in reject_duplicates(request.topics, |topic| topic.name.clone()) {
-        let created = ready(unique).and_then(|()| create(member, names, &topic, request.validate_only, deadline));
+        let created = ready(unique).and_then(|()| create(joined, names, &topic, request.validate_only, deadline));
         let (error_code, error_message) = match created.await {
             Ok(()) => (ErrorCode::NONE, None),
             Err(KafkaError { code, message }) => (code, message),
@@ -42,13 +42,13 @@ pub(crate) async fn handle(
 }
 
 async fn create(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     names: &Names,
     requested: &CreatePartitionsRequestTopic,
     validate_only: bool,
     deadline: Instant,
 ) -> Result<(), KafkaError> {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let topic = names.find(&state, &requested.name, 0, ApiKey::CreatePartitions)?;
     let now = topic.config.partitions;
     let wanted = u32::try_from(requested.count).unwrap_or(0);
@@ -67,13 +67,13 @@ async fn create(
             brokers.len()
         )));
     }
-    let targets = assignments::check(member, now, &brokers, topic.config.replication_factor).await?;
+    let targets = assignments::check(joined, now, &brokers, topic.config.replication_factor).await?;
     let alteration = TopicAlteration { partitions: Some(wanted), ..TopicAlteration::default() };
-    alter(member, names.access(), topic, alteration, TopicOptionChanges::new(), validate_only, deadline)
+    alter(joined, names.access(), topic, alteration, TopicOptionChanges::new(), validate_only, deadline)
         .await
         .map_err(|error| match error.code {
             ErrorCode::INVALID_REQUEST => KafkaError { code: ErrorCode::INVALID_PARTITIONS, ..error },
             _ => error,
         })?;
-    if validate_only { Ok(()) } else { assignments::apply(member, names.access(), topic.id, targets, deadline).await }
+    if validate_only { Ok(()) } else { assignments::apply(joined, names.access(), topic.id, targets, deadline).await }
 }

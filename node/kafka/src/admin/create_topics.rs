@@ -13,7 +13,7 @@ use quorate_kafka_protocol::{
 };
 use quorate_metadata::{MetadataRefusal, Targets};
 use quorate_node_broker::{admin, errors};
-use quorate_node_cluster::{Member, replication_factor as own_replication_factor};
+use quorate_node_cluster::{JoinedNode, replication_factor as own_replication_factor};
 use quorate_protocol::{CreateTopicRequest, WithOptions};
 use tokio::time::Instant;
 
@@ -38,12 +38,16 @@ const CONCURRENT_CREATIONS_MAX: usize = 32;
 /// response hundreds of times as large as its request.
 const TOPICS_WITH_DEFAULTS_MAX: usize = 1_000;
 
-pub(crate) async fn handle(member: &Arc<Member>, names: &Names, request: CreateTopicsRequest) -> CreateTopicsResponse {
+pub(crate) async fn handle(
+    joined: &Arc<JoinedNode>,
+    names: &Names,
+    request: CreateTopicsRequest,
+) -> CreateTopicsResponse {
     let deadline = deadline(request.timeout_ms);
     let validate_only = request.validate_only;
     let topics = reject_duplicates(request.topics, |topic| topic.name.clone());
     let responses = stream::iter(topics).enumerate().map(|(position, (unique, topic))| async move {
-        match ready(unique).and_then(|()| create(member, names, &topic, validate_only, deadline)).await {
+        match ready(unique).and_then(|()| create(joined, names, &topic, validate_only, deadline)).await {
             Ok((topic_id, config, options)) => CreateTopicsResponseTopic {
                 name: topic.name,
                 topic_id,
@@ -68,23 +72,23 @@ pub(crate) async fn handle(member: &Arc<Member>, names: &Names, request: CreateT
 
 /// Creates a topic and returns its UUID and settings. With `validate_only`, only checks that it could be created.
 async fn create(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     names: &Names,
     topic: &CreateTopicsRequestTopic,
     validate_only: bool,
     deadline: Instant,
 ) -> Result<(u128, TopicConfig, TopicOptions), KafkaError> {
     let name = names.parse(&topic.name)?;
-    names.check_name(&member.metadata.state(), &name, ApiKey::CreateTopics)?;
+    names.check_name(&joined.metadata.state(), &name, ApiKey::CreateTopics)?;
     let changes = changes(topic);
-    admin::wait_for_options(member, &changes).await;
+    admin::wait_for_options(joined, &changes).await;
     let factor = u32::try_from(topic.replication_factor).unwrap_or(TopicConfig::default().replication_factor);
-    admin::wait_for_placement(member, factor).await;
-    let targets = targets(member, topic).await;
-    let state = member.metadata.state();
+    admin::wait_for_placement(joined, factor).await;
+    let targets = targets(joined, topic).await;
+    let state = joined.metadata.state();
     let checked = targets.and_then(|targets| {
         let mut config = config(topic, state.staying())?;
-        let command = state.topic_creation(name.clone(), config.clone(), &changes, member.responsive_nodes());
+        let command = state.topic_creation(name.clone(), config.clone(), &changes, joined.responsive_nodes());
         let command = command.map_err(invalid_config)?;
         let mut options = TopicOptions::default();
         changes.checked().and_then(|changes| options.apply(&changes, &mut config)).map_err(invalid_config)?;
@@ -111,9 +115,9 @@ async fn create(
         return dry_run(&state, &command, deadline).await.map(|()| (0, config, options));
     }
     let request = WithOptions { topic: CreateTopicRequest { name, config }, options: changes };
-    let created = create_with_leaders(member, names.access(), request, deadline).await?;
-    assignments::apply(member, names.access(), created.id, targets, deadline).await?;
-    Ok((names.uuid(&member.metadata.state(), created.id), created.config, options))
+    let created = create_with_leaders(joined, names.access(), request, deadline).await?;
+    assignments::apply(joined, names.access(), created.id, targets, deadline).await?;
+    Ok((names.uuid(&joined.metadata.state(), created.id), created.config, options))
 }
 
 /// Returns the options of a new topic. As in Kafka, the last of several values counts.
@@ -124,7 +128,7 @@ fn changes(topic: &CreateTopicsRequestTopic) -> TopicOptionChanges {
 }
 
 /// Checks the replica assignment, if there is one.
-async fn targets(member: &Member, topic: &CreateTopicsRequestTopic) -> Result<Targets, KafkaError> {
+async fn targets(joined: &JoinedNode, topic: &CreateTopicsRequestTopic) -> Result<Targets, KafkaError> {
     let Some(first) = topic.assignments.first() else { return Ok(Targets::new()) };
     if (topic.num_partitions, topic.replication_factor) != (-1, -1) {
         let message = "with a replica assignment, the partition count and the replication factor must be -1";
@@ -135,7 +139,7 @@ async fn targets(member: &Member, topic: &CreateTopicsRequestTopic) -> Result<Ta
     if !by_index.keys().copied().eq((0..).take(topic.assignments.len())) {
         return Err(assignments::invalid("the assignment must list each partition once, numbered from 0 without gaps"));
     }
-    assignments::check(member, 0, &Vec::from_iter(by_index.into_values()), first.broker_ids.len() as u32).await
+    assignments::check(joined, 0, &Vec::from_iter(by_index.into_values()), first.broker_ids.len() as u32).await
 }
 
 fn config(topic: &CreateTopicsRequestTopic, nodes: usize) -> Result<TopicConfig, KafkaError> {

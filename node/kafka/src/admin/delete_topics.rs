@@ -11,7 +11,7 @@ use quorate_node_broker::{
     admin,
     archive::{ArchiveService, backup_deadline},
 };
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::DeleteTopicRequest;
 use tokio::time::Instant;
 
@@ -25,7 +25,7 @@ use crate::{
 
 pub(crate) async fn handle(
     archive: &Arc<ArchiveService>,
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     names: &Names,
     request: DeleteTopicsRequest,
 ) -> DeleteTopicsResponse {
@@ -33,7 +33,7 @@ pub(crate) async fn handle(
     let named = |name| DeleteTopicsRequestTopic { name: Some(name), ..DeleteTopicsRequestTopic::default() };
     // Older versions have only a list of names.
     let requested = request.topics.into_iter().chain(request.topic_names.into_iter().map(named));
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let requested = requested.map(|topic| (find(&state, names, &topic), topic)).collect();
     let requested =
         reject_duplicates(requested, |(found, topic): &(Result<&TopicRow, KafkaError>, DeleteTopicsRequestTopic)| {
@@ -41,11 +41,11 @@ pub(crate) async fn handle(
         });
     let requested: Vec<_> = requested.into_iter().map(|(unique, (found, topic))| (unique.and(found), topic)).collect();
     let ids: Vec<_> = requested.iter().flat_map(|(found, _)| found).map(|found| found.id).collect();
-    archive.back_up(member, &ids, false, backup_deadline(deadline)).await;
+    archive.back_up(joined, &ids, false, backup_deadline(deadline)).await;
     let mut responses = Vec::new();
     for (found, topic) in requested {
         let deleted = match found {
-            Ok(found) => delete(member, names, &topic, found, deadline).await,
+            Ok(found) => delete(joined, names, &topic, found, deadline).await,
             Err(error) => Err(error),
         };
         responses.push(match deleted {
@@ -78,16 +78,16 @@ fn find<'a>(
 
 /// Deletes a topic and returns its client-visible name and its UUID.
 async fn delete(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     names: &Names,
     requested: &DeleteTopicsRequestTopic,
     topic: &TopicRow,
     deadline: Instant,
 ) -> Result<(String, u128), KafkaError> {
     let request = DeleteTopicRequest { id: topic.id, name: topic.name.clone() };
-    let uuid = names.uuid(&member.metadata.state(), topic.id);
+    let uuid = names.uuid(&joined.metadata.state(), topic.id);
     let name = requested.name.clone().or_else(|| names.visible_name(&topic.name)).unwrap_or_default();
-    let deleted = admin::delete_topic(member, names.access(), request, deadline).await;
-    deleted.map_err(|error| KafkaError::of_deletion(error, &member.metadata.state(), topic.id))?;
+    let deleted = admin::delete_topic(joined, names.access(), request, deadline).await;
+    deleted.map_err(|error| KafkaError::of_deletion(error, &joined.metadata.state(), topic.id))?;
     Ok((name, uuid))
 }

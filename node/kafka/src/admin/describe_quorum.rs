@@ -9,7 +9,7 @@ use quorate_kafka_protocol::{
         DescribeQuorumResponsePartition, DescribeQuorumResponseReplica, DescribeQuorumResponseTopic,
     },
 };
-use quorate_node_cluster::{Member, peers::PeerFailure};
+use quorate_node_cluster::{JoinedNode, peers::PeerFailure};
 
 use crate::{
     session::names::{Names, broker},
@@ -21,8 +21,12 @@ const METADATA_TOPIC: &str = "__cluster_metadata";
 /// The listener name that is reported for the peer port.
 const PEER_LISTENER: &str = "PEER";
 
-pub(crate) async fn handle(member: &Member, names: &Names, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
-    describe(member, names, request).await.unwrap_or_else(|error| DescribeQuorumResponse {
+pub(crate) async fn handle(
+    joined: &JoinedNode,
+    names: &Names,
+    request: DescribeQuorumRequest,
+) -> DescribeQuorumResponse {
+    describe(joined, names, request).await.unwrap_or_else(|error| DescribeQuorumResponse {
         error_code: error.code,
         error_message: error.message,
         ..DescribeQuorumResponse::default()
@@ -30,11 +34,11 @@ pub(crate) async fn handle(member: &Member, names: &Names, request: DescribeQuor
 }
 
 async fn describe(
-    member: &Member,
+    joined: &JoinedNode,
     names: &Names,
     request: DescribeQuorumRequest,
 ) -> Result<DescribeQuorumResponse, KafkaError> {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     names.check_cluster(&state, ApiKey::DescribeQuorum)?;
     if !matches!(&request.topics[..], [topic] if topic.topic_name == METADATA_TOPIC
         && matches!(&topic.partitions[..], [partition] if partition.partition_index == 0))
@@ -42,7 +46,7 @@ async fn describe(
         let message = format!("only partition 0 of {METADATA_TOPIC} can be described");
         return Err(KafkaError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message));
     }
-    let (leader, progress) = member.metadata_progress(default_deadline()).await.map_err(|error| match error {
+    let (leader, progress) = joined.metadata_progress(default_deadline()).await.map_err(|error| match error {
         PeerFailure::Refused(why) => KafkaError::new(ErrorCode::UNSUPPORTED_VERSION, why),
         _ => KafkaError::new(
             ErrorCode::REQUEST_TIMED_OUT,

@@ -15,7 +15,7 @@ use quorate_kafka_protocol::{
 };
 use quorate_metadata::MetadataState;
 use quorate_node_broker::admin::placement;
-use quorate_node_cluster::{Election, Member};
+use quorate_node_cluster::{Election, JoinedNode};
 
 use super::describe_cluster::has_majority;
 use crate::{
@@ -27,8 +27,12 @@ use crate::{
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
 
-pub(crate) async fn handle(member: &Arc<Member>, names: &Names, request: ElectLeadersRequest) -> ElectLeadersResponse {
-    let state = member.metadata.state();
+pub(crate) async fn handle(
+    joined: &Arc<JoinedNode>,
+    names: &Names,
+    request: ElectLeadersRequest,
+) -> ElectLeadersResponse {
+    let state = joined.metadata.state();
     let deadline = deadline(request.timeout_ms);
     let allowed = match request.election_type {
         PREFERRED | UNCLEAN => names.check_cluster(&state, ApiKey::ElectLeaders).map_err(|error| error.code),
@@ -42,13 +46,13 @@ pub(crate) async fn handle(member: &Arc<Member>, names: &Names, request: ElectLe
     };
     let found: Vec<_> = topics.iter().map(find).collect();
     let partitions: BTreeSet<PartitionId> = found.iter().flatten().flatten().copied().collect();
-    member.meet_others().await;
+    joined.meet_others().await;
     let results: BTreeMap<PartitionId, KafkaError> = match request.election_type {
         PREFERRED if !partitions.is_empty() => {
-            let elections = placement::elect_preferred_leaders(member, names.access(), &partitions, deadline).await;
+            let elections = placement::elect_preferred_leaders(joined, names.access(), &partitions, deadline).await;
             elections.into_iter().map(|(partition, election)| (partition, result_of(election))).collect()
         }
-        _ => unclean(member, &state, &partitions),
+        _ => unclean(joined, &state, &partitions),
     };
     let described = |(topic, found): (ElectLeadersRequestTopic, Vec<Result<PartitionId, ErrorCode>>)| {
         let partition = |(partition_id, found): (i32, Result<PartitionId, ErrorCode>)| {
@@ -91,13 +95,13 @@ fn result_of(election: Election) -> KafkaError {
 
 /// Explains for each partition why there is no unclean election.
 fn unclean(
-    member: &Member,
+    joined: &JoinedNode,
     state: &Arc<MetadataState>,
     wanted: &BTreeSet<PartitionId>,
 ) -> BTreeMap<PartitionId, KafkaError> {
     let ids: BTreeSet<_> = wanted.iter().map(|partition| partition.topic).collect();
     let mut results = BTreeMap::new();
-    for topic in member.look_at_topics(state, ids).1 {
+    for topic in joined.look_at_topics(state, ids).1 {
         for partition in &topic.partitions {
             let result = match partition.leader.is_some() && has_majority(&partition.replicas) {
                 true => ErrorCode::ELECTION_NOT_NEEDED.into(),

@@ -11,24 +11,24 @@ use quorate_kafka_protocol::{
         DescribeLogDirsResponseDirectory, DescribeLogDirsResponsePartition, DescribeLogDirsResponseTopic,
     },
 };
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{PartitionInfo, ReplicaRole, TopicInfo};
 
 use crate::session::names::{Names, partition_of};
 
 /// Returns the absolute path of the directory that holds this node's logs.
-pub(super) fn directory(member: &Member) -> String {
-    let directory = &member.replicas.environment().directory;
+pub(super) fn directory(joined: &JoinedNode) -> String {
+    let directory = &joined.replicas.environment().directory;
     std::path::absolute(directory).as_ref().unwrap_or(directory).to_string_lossy().into_owned()
 }
 
 /// Handles DescribeLogDirs. As in Kafka, partitions without a replica on this node are omitted.
 pub(crate) async fn describe(
-    member: &Member,
+    joined: &JoinedNode,
     names: &Names,
     request: DescribeLogDirsRequest,
 ) -> DescribeLogDirsResponse {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     if let Err(error) = names.check_cluster(&state, ApiKey::DescribeLogDirs) {
         return DescribeLogDirsResponse { error_code: error.code, ..DescribeLogDirsResponse::default() };
     }
@@ -45,10 +45,10 @@ pub(crate) async fn describe(
         Some(wanted) => wanted.keys().copied().collect(),
         None => state.topics().map(|topic| topic.id).collect(),
     };
-    let (_, topics) = member.look_at_topics(&state, ids);
+    let (_, topics) = joined.look_at_topics(&state, ids);
     let described = |topic: &TopicInfo| {
         let indexes = wanted.as_ref().and_then(|wanted| wanted.get(&topic.id));
-        let partitions = topic.partitions.iter().filter_map(|partition| own_replica(member, partition));
+        let partitions = topic.partitions.iter().filter_map(|partition| own_replica(joined, partition));
         let partitions: Vec<_> =
             partitions.filter(|own| indexes.is_none_or(|indexes| indexes.contains(&own.partition_index))).collect();
         let name = names.visible_name(&topic.name).filter(|_| !partitions.is_empty())?;
@@ -56,17 +56,17 @@ pub(crate) async fn describe(
     };
     let directory = DescribeLogDirsResponseDirectory {
         error_code: ErrorCode::NONE,
-        log_dir: directory(member),
+        log_dir: directory(joined),
         topics: topics.iter().filter_map(described).collect(),
-        total_bytes: member.disk_size_bytes().map_or(-1, signed),
-        usable_bytes: member.disk_available_bytes().map_or(-1, signed),
+        total_bytes: joined.disk_size_bytes().map_or(-1, signed),
+        usable_bytes: joined.disk_available_bytes().map_or(-1, signed),
     };
     DescribeLogDirsResponse { results: vec![directory], ..DescribeLogDirsResponse::default() }
 }
 
-fn own_replica(member: &Member, partition: &PartitionInfo) -> Option<DescribeLogDirsResponsePartition> {
+fn own_replica(joined: &JoinedNode, partition: &PartitionInfo) -> Option<DescribeLogDirsResponsePartition> {
     let mut created = partition.replicas.iter().filter(|replica| replica.role != ReplicaRole::Unknown);
-    let replica = created.find(|replica| replica.node == member.identity.node)?;
+    let replica = created.find(|replica| replica.node == joined.identity.node)?;
     Some(DescribeLogDirsResponsePartition {
         partition_index: partition.index.cast_signed(),
         partition_size: signed(replica.log_bytes),
@@ -82,15 +82,15 @@ fn signed(number: u64) -> i64 {
 /// Handles AlterReplicaLogDirs, which succeeds only for the node's one directory. The rollback files that Kafka's
 /// reassignment tool prints name it.
 pub(crate) async fn alter(
-    member: &Member,
+    joined: &JoinedNode,
     names: &Names,
     request: AlterReplicaLogDirsRequest,
 ) -> AlterReplicaLogDirsResponse {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let api = ApiKey::AlterReplicaLogDirs;
-    let us = member.identity.node;
+    let us = joined.identity.node;
     let allowed = names.check_cluster(&state, api).map_err(|error| error.code);
-    let own = directory(member);
+    let own = directory(joined);
     let mut results = Vec::new();
     for destination in request.dirs {
         let exists = if destination.path == own { Ok(()) } else { Err(ErrorCode::LOG_DIR_NOT_FOUND) };

@@ -14,7 +14,7 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_node_broker::limits::MemoryTimeout;
-use quorate_node_cluster::{Member, budget::Claim};
+use quorate_node_cluster::{JoinedNode, budget::Claim};
 use quorate_protocol::{PartitionInfo, ReplicaInfo, ReplicaRole, TopicInfo};
 use tokio::time::Instant;
 
@@ -35,31 +35,31 @@ const PARTITION_BYTES: usize = 64;
 const TOPIC_BYTES: usize = 64;
 
 /// Handles the request and encodes the response.
-pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
+pub(crate) async fn respond(session: &Session, joined: &Arc<JoinedNode>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<MetadataRequest>()?;
-    let (response, claim) = handle(session, member, header.version, request, claim).await?;
+    let (response, claim) = handle(session, joined, header.version, request, claim).await?;
     session.memory().encode_claimed(&header, session.throttled(response), claim).await
 }
 
 async fn handle(
     session: &Session,
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     version: i16,
     request: MetadataRequest,
     claim: Claim,
 ) -> Result<(MetadataResponse, Claim), MemoryTimeout> {
     let names = &session.names;
-    member.meet_others().await;
+    joined.meet_others().await;
     // In version 0, an empty list requests all topics.
     let requested = request.topics.filter(|topics| version > 0 || !topics.is_empty());
     let requested = requested.map(|requested| distinct(requested, |topic| (topic.name.clone(), topic.topic_id)));
     if let Some(requested) = &requested
         && request.allow_auto_topic_creation
     {
-        auto_create::create(member, names, requested.iter().filter_map(|topic| topic.name.as_deref())).await;
+        auto_create::create(joined, names, requested.iter().filter_map(|topic| topic.name.as_deref())).await;
     }
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let find = |topic: &MetadataRequestTopic| {
         let name = topic.name.as_deref().unwrap_or_default();
         names.find_for_group(&state, name, topic.topic_id, ApiKey::Metadata).map(|topic| topic.id)
@@ -73,8 +73,8 @@ async fn handle(
     let bytes = sizes.map(|partitions| TOPIC_BYTES + PARTITION_BYTES * partitions).sum();
     // Without this claim, slow clients that request all topics of a large cluster could exhaust memory.
     let claim = session.memory().extend(claim, bytes).await?;
-    let (nodes, mut topics) = cluster_view(session, member, &state, wanted);
-    release_stuck(session, member.identity.node, &mut topics);
+    let (nodes, mut topics) = cluster_view(session, joined, &state, wanted);
+    release_stuck(session, joined.identity.node, &mut topics);
     let reachable = Reachable { version, nodes: nodes.iter().map(|node| node.id).collect() };
     let described = |topic: &TopicInfo, name: Option<String>| {
         let row = state.topic(topic.id).filter(|_| request.include_topic_authorized_operations);
@@ -115,8 +115,8 @@ async fn handle(
     };
     let response = MetadataResponse {
         brokers: brokers(&nodes).map(described).collect(),
-        cluster_id: Some(member.identity.cluster.to_string()),
-        controller_id: controller(member, &nodes),
+        cluster_id: Some(joined.identity.cluster.to_string()),
+        controller_id: controller(joined, &nodes),
         topics,
         cluster_authorized_operations: match request.include_cluster_authorized_operations {
             true => operations::on_cluster(&state, names.access()),

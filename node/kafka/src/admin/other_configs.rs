@@ -13,7 +13,7 @@ use quorate_kafka_protocol::{
 };
 use quorate_metadata::{GroupAccess, MetadataState};
 use quorate_node_broker::access::Requirement;
-use quorate_node_cluster::{Cleaner, Member, replication_factor};
+use quorate_node_cluster::{Cleaner, JoinedNode, replication_factor};
 use tracing::level_filters::LevelFilter;
 
 use super::{log_dirs, topic_configs};
@@ -48,12 +48,12 @@ type Setting = (&'static str, i8, String);
 
 /// Returns the configurations of a resource that is not a topic.
 pub(super) fn describe(
-    member: &Member,
+    joined: &JoinedNode,
     names: &Names,
     (resource_type, name): (i8, &str),
     with_synonyms: bool,
 ) -> Result<Vec<DescribeConfigsResponseConfig>, KafkaError> {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     check_access(&state, names, (resource_type, name), ApiKey::DescribeConfigs)?;
     let from = |source: i8, settings: Vec<Setting>| {
         settings.into_iter().map(move |(name, config_type, value)| {
@@ -76,12 +76,12 @@ pub(super) fn describe(
         // There are no client metrics subscriptions, and no dynamic defaults for all brokers.
         CLIENT_METRICS => Ok(Vec::new()),
         BROKER if name.is_empty() => Ok(Vec::new()),
-        _ if name != member.identity.node.to_string() => {
-            let us = member.identity.node;
+        _ if name != joined.identity.node.to_string() => {
+            let us = joined.identity.node;
             let message = format!("this is node {us}: request the configuration of a broker from that broker");
             Err(KafkaError::new(ErrorCode::INVALID_REQUEST, message))
         }
-        BROKER => Ok(from(STATIC, of_node(member, &state)).chain(from(DEFAULT, built_in(&state))).collect()),
+        BROKER => Ok(from(STATIC, of_node(joined, &state)).chain(from(DEFAULT, built_in(&state))).collect()),
         _ => Ok(from(LOGGER, vec![("root", STRING, LevelFilter::current().to_string().to_uppercase())]).collect()),
     }
 }
@@ -89,12 +89,12 @@ pub(super) fn describe(
 /// Handles a request to alter a resource that is not a topic. Nothing is ever set, so only a request that sets nothing
 /// succeeds. Kafka's reassignment tool sends one to remove its throttles. `first_set` is the first name that it sets.
 pub(super) fn alter(
-    member: &Member,
+    joined: &JoinedNode,
     names: &Names,
     resource: (i8, &str),
     first_set: Option<&str>,
 ) -> Result<(), KafkaError> {
-    check_access(&member.metadata.state(), names, resource, ApiKey::AlterConfigs)?;
+    check_access(&joined.metadata.state(), names, resource, ApiKey::AlterConfigs)?;
     let Some(name) = first_set else { return Ok(()) };
     let message = match resource.0 {
         BROKER if name.contains("throttled") || name.starts_with("replica.alter.log.dirs") => {
@@ -130,9 +130,9 @@ fn check_access(
 }
 
 /// Returns the broker configurations that depend on the node or its cluster.
-fn of_node(member: &Member, state: &MetadataState) -> Vec<Setting> {
-    let config = &member.config;
-    let id = member.identity.node.to_string();
+fn of_node(joined: &JoinedNode, state: &MetadataState) -> Vec<Setting> {
+    let config = &joined.config;
+    let id = joined.identity.node.to_string();
     let listeners = |first: &Address, is_advertised: bool| {
         let further = config.listeners.iter().map(|listener| {
             format!("{}://{}", listener.name, if is_advertised { listener.advertised() } else { &listener.listen })
@@ -150,7 +150,7 @@ fn of_node(member: &Member, state: &MetadataState) -> Vec<Setting> {
         ("node.id", INT, id),
         ("listeners", STRING, listeners(&config.listen, false)),
         ("advertised.listeners", STRING, listeners(config.advertised(), true)),
-        ("log.dirs", STRING, log_dirs::directory(member)),
+        ("log.dirs", STRING, log_dirs::directory(joined)),
         ("log.cleaner.backoff.ms", LONG, config.compaction.check_interval.as_millis().to_string()),
         ("log.cleaner.dedupe.buffer.size", LONG, config.compaction.memory.to_string()),
         ("log.cleaner.io.max.bytes.per.second", DOUBLE, cleaner_rate),
@@ -193,12 +193,12 @@ fn of_groups() -> Vec<Setting> {
 /// Handles ListConfigResources. As in Kafka, groups and client metrics are listed only if they have configurations of
 /// their own, which here they never do.
 pub(crate) async fn list(
-    member: &Member,
+    joined: &JoinedNode,
     names: &Names,
     version: i16,
     request: ListConfigResourcesRequest,
 ) -> ListConfigResourcesResponse {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let types = request.resource_types;
     let failed = |error_code| ListConfigResourcesResponse { error_code, ..ListConfigResourcesResponse::default() };
     if let Err(error) = names.check_cluster(&state, ApiKey::ListConfigResources) {

@@ -15,7 +15,7 @@ use quorate_kafka_protocol::{
 };
 use quorate_metadata::{MetadataState, Reassignment, Targets, TopicRow};
 use quorate_node_broker::admin::placement;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::ErrorCode as ApiCode;
 use tokio::time::Instant;
 
@@ -27,17 +27,17 @@ use crate::{
 
 /// Handles AlterPartitionReassignments. The valid partitions of a topic are reassigned together.
 pub(crate) async fn alter(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     names: &Names,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
     let deadline = deadline(request.timeout_ms);
     let allow_replication_factor_change = request.allow_replication_factor_change;
     let mut response = AlterPartitionReassignmentsResponse { allow_replication_factor_change, ..Default::default() };
-    let allowed = names.check_cluster(&member.metadata.state(), ApiKey::AlterPartitionReassignments);
+    let allowed = names.check_cluster(&joined.metadata.state(), ApiKey::AlterPartitionReassignments);
     for topic in request.topics {
         let results = match &allowed {
-            Ok(()) => reassign(member, names, &topic, allow_replication_factor_change, deadline).await,
+            Ok(()) => reassign(joined, names, &topic, allow_replication_factor_change, deadline).await,
             // The Java client applies the top-level error only to the partitions in the response.
             Err(error) => vec![Err(error.code.into()); topic.partitions.len()],
         };
@@ -58,13 +58,13 @@ pub(crate) async fn alter(
 
 /// Returns the result of each requested partition.
 async fn reassign(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     names: &Names,
     requested: &AlterPartitionReassignmentsRequestTopic,
     may_change_factor: bool,
     deadline: Instant,
 ) -> Vec<Result<(), KafkaError>> {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let topic = match names.find(&state, &requested.name, 0, ApiKey::AlterPartitionReassignments) {
         Ok(topic) => topic,
         Err(code) => return vec![Err(code.into()); requested.partitions.len()],
@@ -88,7 +88,7 @@ async fn reassign(
         return checked;
     }
     let done =
-        placement::reassign(member, names.access(), topic, targets, deadline).await.map_err(|error| match error.code {
+        placement::reassign(joined, names.access(), topic, targets, deadline).await.map_err(|error| match error.code {
             ApiCode::InvalidRequest | ApiCode::UnknownNode | ApiCode::NodeRemoved => {
                 KafkaError { code: ErrorCode::INVALID_REPLICA_ASSIGNMENT, ..error.into() }
             }
@@ -118,11 +118,11 @@ fn nodes(
 /// Handles ListPartitionReassignments, including the reassignments that the cluster has started automatically. As in
 /// Kafka, unknown topics and partitions are omitted.
 pub(crate) async fn list(
-    member: &Member,
+    joined: &JoinedNode,
     names: &Names,
     request: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let mut found: BTreeMap<TopicId, (String, BTreeMap<i32, Reassignment>)> = BTreeMap::new();
     let mut look = |name: &str, topic: &TopicRow, index: i32| {
         if let Some(reassignment) = partition_of(topic, index).ok().and_then(|id| state.reassignment(id)) {

@@ -11,7 +11,7 @@ use quorate_kafka_protocol::{
     messages::{DescribeConfigsResponseConfig, DescribeConfigsResponseSynonym},
 };
 use quorate_metadata::TopicAlteration;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 
 use super::alter_topic::alter;
 use crate::{
@@ -69,13 +69,13 @@ pub(super) fn broker_defaults(replication_factor: u32) -> Vec<(&'static str, i8,
 
 /// Returns all configs of a topic.
 pub(super) fn describe(
-    member: &Member,
+    joined: &JoinedNode,
     names: &Names,
     name: &str,
     synonyms: bool,
     documentation: bool,
 ) -> Result<Vec<DescribeConfigsResponseConfig>, KafkaError> {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let topic = names.find(&state, name, 0, ApiKey::DescribeConfigs)?;
     let described = |value: OptionValue| DescribeConfigsResponseConfig {
         name: value.option.name.to_owned(),
@@ -103,14 +103,14 @@ fn synonyms_of(value: &OptionValue) -> Vec<DescribeConfigsResponseSynonym> {
 
 /// Changes configs of a topic, in addition to `changes`. With `validate_only`, only checks that this would succeed.
 pub(super) async fn change(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     names: &Names,
     name: &str,
     mut changes: TopicOptionChanges,
     operations: &[Operation<'_>],
     validate_only: bool,
 ) -> Result<(), KafkaError> {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let topic = names.find(&state, name, 0, ApiKey::AlterConfigs)?;
     for &(name, operation, value) in operations {
         let option = TopicOption::named(name).map_err(invalid_config)?;
@@ -132,7 +132,7 @@ pub(super) async fn change(
         };
     }
     let altered =
-        alter(member, names.access(), topic, TopicAlteration::default(), changes, validate_only, default_deadline());
+        alter(joined, names.access(), topic, TopicAlteration::default(), changes, validate_only, default_deadline());
     altered.await.map_err(|error| match error.code {
         ErrorCode::INVALID_REQUEST if !topic.name.is_system() => {
             KafkaError { code: ErrorCode::INVALID_CONFIG, ..error }

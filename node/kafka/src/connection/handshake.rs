@@ -81,7 +81,7 @@ async fn exchange(
             }
             ApiKey::SaslAuthenticate => {
                 let request = frame.decode::<SaslAuthenticateRequest>()?.0;
-                let outcome = login.advance(client, client.member()?, &request.auth_bytes).await;
+                let outcome = login.advance(client, client.joined()?, &request.auth_bytes).await;
                 let (outcome, user) = match outcome.and_then(|progress| admit_as(client, progress)) {
                     Ok((progress, user)) => (Ok(progress), user),
                     Err(error) => (Err(error), None),
@@ -123,7 +123,7 @@ async fn log_in_without_headers(
 ) -> Result<AdmittedUser, CloseReason> {
     loop {
         let message = frames.read_sasl_message().await?;
-        let progress = login.advance(client, client.member()?, &message).await?;
+        let progress = login.advance(client, client.joined()?, &message).await?;
         let (Progress { reply, .. }, user) = admit_as(client, progress)?;
         let size = u32::try_from(reply.len()).map_err(std::io::Error::other)?;
         send(to, vec![Bytes::copy_from_slice(&size.to_be_bytes()), reply]).await?;

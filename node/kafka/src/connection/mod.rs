@@ -133,9 +133,9 @@ async fn read(
         gate.pass(request_kind(prefix.api)).await;
         let active = session.client.activity.begin();
         let frame = frames.read(prefix, &session.memory().0).await?;
-        if let Some(member) = session.client.broker.cluster.member() {
+        if let Some(joined) = session.client.broker.cluster.joined() {
             let records = if prefix.is_produce() { frame.size() } else { 0 };
-            session.client.account.charge_request(&member.metadata.state(), records);
+            session.client.account.charge_request(&joined.metadata.state(), records);
         }
         if let Some(client) = &frame.header.client_id {
             session.client_id.get_or_init(|| client_name(client));

@@ -12,7 +12,7 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_metadata::MetadataState;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 
 use crate::{
     groups,
@@ -24,17 +24,17 @@ use crate::{
 const CONSUMER_MEMBER_TYPE: i8 = 1;
 
 /// Handles the request and encodes the response.
-pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
+pub(crate) async fn respond(session: &Session, joined: &Arc<JoinedNode>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<ConsumerGroupDescribeRequest>()?;
     let mut memory = session.memory().incremental();
-    let response = handle(member, session, &mut memory, header.version, request).await;
+    let response = handle(joined, session, &mut memory, header.version, request).await;
     drop(claim);
     memory.encode(&header, session.throttled(response)).await
 }
 
 async fn handle(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &Session,
     memory: &mut IncrementalClaim<'_>,
     version: i16,
@@ -43,14 +43,14 @@ async fn handle(
     let mut groups = Vec::new();
     for group_id in distinct(request.group_ids, String::clone) {
         let described = async {
-            let info = describe(member, session, &group_id).await?;
-            let described = group(&member.metadata.state(), &session.names, version, info);
+            let info = describe(joined, session, &group_id).await?;
+            let described = group(&joined.metadata.state(), &session.names, version, info);
             memory.take(size(&described)).await.map(|()| described)
         };
         let described = match described.await {
             Ok(described) => ConsumerGroupDescribeGroup {
                 authorized_operations: groups::authorized_operations(
-                    member,
+                    joined,
                     &session.names,
                     &group_id,
                     request.include_authorized_operations,
@@ -66,9 +66,9 @@ async fn handle(
     ConsumerGroupDescribeResponse { groups, ..ConsumerGroupDescribeResponse::default() }
 }
 
-async fn describe(member: &Arc<Member>, session: &Session, group: &str) -> Result<ModernGroupInfo, KafkaError> {
-    let group = groups::parse(member, &session.names, ApiKey::ConsumerGroupDescribe, group)?;
-    match groups::send(member, session, &group, KafkaRequest::DescribeModern { group: group.clone() }).await? {
+async fn describe(joined: &Arc<JoinedNode>, session: &Session, group: &str) -> Result<ModernGroupInfo, KafkaError> {
+    let group = groups::parse(joined, &session.names, ApiKey::ConsumerGroupDescribe, group)?;
+    match groups::send(joined, session, &group, KafkaRequest::DescribeModern { group: group.clone() }).await? {
         KafkaAnswer::ModernGroup(info) => Ok(info),
         other => Err(groups::unexpected(&other)),
     }

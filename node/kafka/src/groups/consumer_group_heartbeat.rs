@@ -13,7 +13,7 @@ use quorate_kafka_protocol::{
         ConsumerGroupHeartbeatTopic,
     },
 };
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 
 use crate::{
     groups,
@@ -25,12 +25,12 @@ use crate::{
 };
 
 pub(crate) async fn handle(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &Session,
     client: String,
     request: ConsumerGroupHeartbeatRequest,
 ) -> ConsumerGroupHeartbeatResponse {
-    beat(member, session, client, request).await.unwrap_or_else(|error| ConsumerGroupHeartbeatResponse {
+    beat(joined, session, client, request).await.unwrap_or_else(|error| ConsumerGroupHeartbeatResponse {
         error_code: error.code,
         error_message: error.message,
         ..ConsumerGroupHeartbeatResponse::default()
@@ -38,16 +38,16 @@ pub(crate) async fn handle(
 }
 
 async fn beat(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &Session,
     client: String,
     request: ConsumerGroupHeartbeatRequest,
 ) -> Result<ConsumerGroupHeartbeatResponse, KafkaError> {
-    let group = groups::parse(member, &session.names, ApiKey::ConsumerGroupHeartbeat, &request.group_id)?;
+    let group = groups::parse(joined, &session.names, ApiKey::ConsumerGroupHeartbeat, &request.group_id)?;
     let subscribed: Option<Vec<String>> =
         request.subscribed_topic_names.map(|topics| topics.iter().map(|name| session.names.full_name(name)).collect());
     check_topics(
-        member,
+        joined,
         &session.names,
         subscribed.as_deref().unwrap_or_default(),
         request.subscribed_topic_regex.as_deref(),
@@ -67,14 +67,14 @@ async fn beat(
         topics: subscribed,
         pattern: request.subscribed_topic_regex.map(|pattern| session.names.full_pattern(pattern)).transpose()?,
         assignor: request.server_assignor,
-        owned: request.topic_partitions.map(|owned| partitions(member, &session.names, owned)).transpose()?,
+        owned: request.topic_partitions.map(|owned| partitions(joined, &session.names, owned)).transpose()?,
     };
-    match groups::send(member, session, &group, KafkaRequest::ModernHeartbeat(heartbeat)).await? {
+    match groups::send(joined, session, &group, KafkaRequest::ModernHeartbeat(heartbeat)).await? {
         KafkaAnswer::Heartbeat { member: id, epoch, interval, assignment } => Ok(ConsumerGroupHeartbeatResponse {
             member_id: Some(id),
             member_epoch: epoch,
             heartbeat_interval_ms: interval.as_millis().try_into().unwrap_or(i32::MAX),
-            assignment: assignment.map(|assigned| by_topic(member, &session.names, &assigned)).transpose()?,
+            assignment: assignment.map(|assigned| by_topic(joined, &session.names, &assigned)).transpose()?,
             ..ConsumerGroupHeartbeatResponse::default()
         }),
         other => Err(groups::unexpected(&other)),
@@ -82,8 +82,13 @@ async fn beat(
 }
 
 /// Checks that a member subscribes only to topics that it may read, because an assignment reveals which topics exist.
-fn check_topics(member: &Member, names: &Names, topics: &[String], pattern: Option<&str>) -> Result<(), KafkaError> {
-    let state = member.metadata.state();
+fn check_topics(
+    joined: &JoinedNode,
+    names: &Names,
+    topics: &[String],
+    pattern: Option<&str>,
+) -> Result<(), KafkaError> {
+    let state = joined.metadata.state();
     for name in topics.iter().filter_map(|name| TopicName::parse(name).ok()) {
         names.check_name(&state, &name, ApiKey::ConsumerGroupHeartbeat)?;
     }
@@ -98,11 +103,11 @@ fn check_topics(member: &Member, names: &Names, topics: &[String], pattern: Opti
 }
 
 fn partitions(
-    member: &Member,
+    joined: &JoinedNode,
     names: &Names,
     topics: Vec<ConsumerGroupHeartbeatTopic>,
 ) -> Result<Vec<PartitionId>, KafkaError> {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let mut partitions = Vec::new();
     for ConsumerGroupHeartbeatTopic { topic_id, partitions: numbers } in topics {
         // A client that has outlived another cluster still reports its topics. It must be told to rejoin.
@@ -116,11 +121,11 @@ fn partitions(
 
 /// Groups sorted partitions by topic.
 fn by_topic(
-    member: &Member,
+    joined: &JoinedNode,
     names: &Names,
     partitions: &[PartitionId],
 ) -> Result<ConsumerGroupHeartbeatAssignment, KafkaError> {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     if partitions.iter().any(|partition| state.has_cluster_uuid(partition.topic).is_none()) {
         let message = "an assigned topic is not yet in this node's metadata";
         return Err(KafkaError::new(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, message));

@@ -7,7 +7,7 @@ use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
     messages::{DeleteGroupsRequest, DeleteGroupsResponse, DeleteGroupsResponseGroup},
 };
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 
 use crate::{
     groups,
@@ -16,19 +16,19 @@ use crate::{
 };
 
 pub(crate) async fn handle(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &Session,
     request: DeleteGroupsRequest,
 ) -> DeleteGroupsResponse {
     let mut results = Vec::with_capacity(request.groups_names.len());
     for group_id in distinct(request.groups_names, String::clone) {
-        let error_code = delete(member, session, &group_id).await.map_or_else(|error| error.code, |()| ErrorCode::NONE);
+        let error_code = delete(joined, session, &group_id).await.map_or_else(|error| error.code, |()| ErrorCode::NONE);
         results.push(DeleteGroupsResponseGroup { group_id, error_code });
     }
     DeleteGroupsResponse { results, ..DeleteGroupsResponse::default() }
 }
 
-async fn delete(member: &Arc<Member>, session: &Session, group: &str) -> Result<(), KafkaError> {
-    let group = groups::parse(member, &session.names, ApiKey::DeleteGroups, group)?;
-    groups::send(member, session, &group, KafkaRequest::Delete { group: group.clone() }).await.map(drop)
+async fn delete(joined: &Arc<JoinedNode>, session: &Session, group: &str) -> Result<(), KafkaError> {
+    let group = groups::parse(joined, &session.names, ApiKey::DeleteGroups, group)?;
+    groups::send(joined, session, &group, KafkaRequest::Delete { group: group.clone() }).await.map(drop)
 }

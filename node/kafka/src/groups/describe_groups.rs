@@ -9,7 +9,7 @@ use quorate_kafka_protocol::{
         DescribeGroupsRequest, DescribeGroupsResponse, DescribeGroupsResponseGroup, DescribeGroupsResponseMember,
     },
 };
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 
 use super::topic_renaming::{CONSUMER_PROTOCOL_TYPE, Renaming};
 use crate::{
@@ -22,17 +22,17 @@ use crate::{
 const DEAD: &str = "Dead";
 
 /// Handles the request and encodes the response.
-pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
+pub(crate) async fn respond(session: &Session, joined: &Arc<JoinedNode>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<DescribeGroupsRequest>()?;
     let mut memory = session.memory().incremental();
-    let response = handle(member, session, &mut memory, header.version, request).await;
+    let response = handle(joined, session, &mut memory, header.version, request).await;
     drop(claim);
     memory.encode(&header, session.throttled(response)).await
 }
 
 async fn handle(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &Session,
     memory: &mut IncrementalClaim<'_>,
     version: i16,
@@ -41,13 +41,13 @@ async fn handle(
     let mut groups = Vec::new();
     for group_id in distinct(request.groups, String::clone) {
         let info = async {
-            let info = describe(member, session, &group_id).await?;
+            let info = describe(joined, session, &group_id).await?;
             memory.take(size(&info)).await.map(|()| info)
         };
         let response = match info.await {
             Ok(info) => DescribeGroupsResponseGroup {
                 authorized_operations: groups::authorized_operations(
-                    member,
+                    joined,
                     &session.names,
                     &group_id,
                     request.include_authorized_operations,
@@ -70,9 +70,9 @@ async fn handle(
     DescribeGroupsResponse { groups, ..DescribeGroupsResponse::default() }
 }
 
-async fn describe(member: &Arc<Member>, session: &Session, group: &str) -> Result<KafkaGroupInfo, KafkaError> {
-    let group = groups::parse(member, &session.names, ApiKey::DescribeGroups, group)?;
-    match groups::send(member, session, &group, KafkaRequest::Describe { group: group.clone() }).await? {
+async fn describe(joined: &Arc<JoinedNode>, session: &Session, group: &str) -> Result<KafkaGroupInfo, KafkaError> {
+    let group = groups::parse(joined, &session.names, ApiKey::DescribeGroups, group)?;
+    match groups::send(joined, session, &group, KafkaRequest::Describe { group: group.clone() }).await? {
         KafkaAnswer::Group(info) => Ok(info),
         other => Err(groups::unexpected(&other)),
     }

@@ -8,7 +8,7 @@ use quorate_kafka_protocol::{
     messages::{FindCoordinatorRequest, FindCoordinatorResponse, FindCoordinatorResponseCoordinator},
 };
 use quorate_node_broker::{coordinators, transactions};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{coordinator_of, transaction_coordinator_of};
 use tokio::time::{Instant, sleep};
 
@@ -36,18 +36,18 @@ type Coordinators = HashMap<PartitionIndex, FindCoordinatorResponseCoordinator>;
 /// Handles the request. Up to version 3, it has one key and the response has one coordinator.
 pub(crate) async fn handle(
     session: &Session,
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     version: i16,
     request: FindCoordinatorRequest,
 ) -> FindCoordinatorResponse {
     let keys = if version < 4 { vec![request.key] } else { distinct(request.coordinator_keys, String::clone) };
-    let indexes: Vec<_> = keys.iter().map(|key| index(session, member, request.key_type, key)).collect();
+    let indexes: Vec<_> = keys.iter().map(|key| index(session, joined, request.key_type, key)).collect();
     // One lookup serves all keys, because it scans all replicas.
     let wanted: Vec<_> = indexes.iter().flatten().copied().collect();
     let known = match request.key_type {
         _ if wanted.is_empty() => Ok(Coordinators::new()),
-        GROUP => of_groups(session, member).await,
-        _ => of_transactions(session, member, &wanted).await,
+        GROUP => of_groups(session, joined).await,
+        _ => of_transactions(session, joined, &wanted).await,
     };
     let subject = if request.key_type == GROUP { "group" } else { "transactional id" };
     let find = |(key, index): (String, Result<PartitionIndex, KafkaError>)| {
@@ -82,37 +82,37 @@ pub(crate) async fn handle(
 }
 
 /// Returns the partition that coordinates a key.
-fn index(session: &Session, member: &Member, kind: i8, key: &str) -> Result<PartitionIndex, KafkaError> {
+fn index(session: &Session, joined: &JoinedNode, kind: i8, key: &str) -> Result<PartitionIndex, KafkaError> {
     let names = &session.names;
     let api = ApiKey::FindCoordinator;
     match kind {
-        GROUP => Ok(coordinator_of(&groups::parse(member, names, api, key)?)),
-        TRANSACTION => Ok(transaction_coordinator_of(&names.transactional_id(&member.metadata.state(), key, api)?)),
+        GROUP => Ok(coordinator_of(&groups::parse(joined, names, api, key)?)),
+        TRANSACTION => Ok(transaction_coordinator_of(&names.transactional_id(&joined.metadata.state(), key, api)?)),
         _ => {
             Err(KafkaError::new(ErrorCode::INVALID_REQUEST, "only consumer groups and transactions have coordinators"))
         }
     }
 }
 
-async fn of_groups(session: &Session, member: &Arc<Member>) -> Result<Coordinators, KafkaError> {
-    member.meet_others().await;
-    member.metadata.state().kafka_batches().map_err(groups::not_upgraded)?;
-    let topic = coordinators::topic(member, default_deadline()).await.map_err(groups::unavailable)?;
-    Ok(leaders(session, member, topic))
+async fn of_groups(session: &Session, joined: &Arc<JoinedNode>) -> Result<Coordinators, KafkaError> {
+    joined.meet_others().await;
+    joined.metadata.state().kafka_batches().map_err(groups::not_upgraded)?;
+    let topic = coordinators::topic(joined, default_deadline()).await.map_err(groups::unavailable)?;
+    Ok(leaders(session, joined, topic))
 }
 
 async fn of_transactions(
     session: &Session,
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     wanted: &[PartitionIndex],
 ) -> Result<Coordinators, KafkaError> {
-    member.meet_others().await;
-    let topic = transactions::topic(member, default_deadline()).await;
+    joined.meet_others().await;
+    let topic = transactions::topic(joined, default_deadline()).await;
     // Clients do not retry this request after `NOT_COORDINATOR`.
     let topic = topic.map_err(|error| KafkaError::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, error.message))?;
-    let until = Instant::now() + member.delays.extended(ELECTION_WAIT_MAX);
+    let until = Instant::now() + joined.delays.extended(ELECTION_WAIT_MAX);
     loop {
-        let known = leaders(session, member, topic);
+        let known = leaders(session, joined, topic);
         if wanted.iter().all(|index| known.contains_key(index)) || Instant::now() >= until {
             return Ok(known);
         }
@@ -121,8 +121,8 @@ async fn of_transactions(
 }
 
 /// Returns the leaders of the partitions of an internal topic.
-fn leaders(session: &Session, member: &Member, topic: TopicId) -> Coordinators {
-    let (nodes, topics) = describe_cluster::cluster_view(session, member, &member.metadata.state(), [topic]);
+fn leaders(session: &Session, joined: &JoinedNode, topic: TopicId) -> Coordinators {
+    let (nodes, topics) = describe_cluster::cluster_view(session, joined, &joined.metadata.state(), [topic]);
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let led = partitions.filter_map(|partition| {
         let (node, node_id) = brokers(&nodes).find(|(node, _)| Some(node.id) == partition.leader)?;

@@ -9,7 +9,7 @@ use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
     messages::{JoinGroupRequest, JoinGroupResponse, JoinGroupResponseMember},
 };
-use quorate_node_cluster::{Member, budget::Claim};
+use quorate_node_cluster::{JoinedNode, budget::Claim};
 
 use super::topic_renaming::{CONSUMER_PROTOCOL_TYPE, Renaming};
 use crate::{groups, session::Session, wire::error::KafkaError};
@@ -21,13 +21,13 @@ const SKIP_ASSIGNMENT_SINCE: i16 = 9;
 
 pub(crate) async fn handle(
     session: &Session,
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     version: i16,
     request: JoinGroupRequest,
     claim: Claim,
 ) -> JoinGroupResponse {
     let own_id = request.member_id.clone();
-    match join(session, member, version, request, claim).await {
+    match join(session, joined, version, request, claim).await {
         Ok(response) => response,
         Err((error, member_id)) => JoinGroupResponse {
             error_code: error.code,
@@ -42,12 +42,12 @@ pub(crate) async fn handle(
 /// Joins the group. An error may include the member id with which the client must rejoin.
 async fn join(
     session: &Session,
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     version: i16,
     request: JoinGroupRequest,
     claim: Claim,
 ) -> Result<JoinGroupResponse, (KafkaError, Option<String>)> {
-    let group = groups::parse(member, &session.names, ApiKey::JoinGroup, &request.group_id);
+    let group = groups::parse(joined, &session.names, ApiKey::JoinGroup, &request.group_id);
     let group = group.map_err(|error| (error, None))?;
     let milliseconds = |ms: i32| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
     let session_timeout = milliseconds(request.session_timeout_ms);
@@ -80,13 +80,13 @@ async fn join(
         in_two_steps: version >= TWO_STEP_JOIN_SINCE,
         may_skip: version >= SKIP_ASSIGNMENT_SINCE,
     };
-    let joined =
-        groups::send_and_wait(member, session, &group, KafkaRequest::Join(join), claim).await.map_err(|error| {
+    let answer =
+        groups::send_and_wait(joined, session, &group, KafkaRequest::Join(join), claim).await.map_err(|error| {
             let id = (error.code == ErrorCode::MEMBER_ID_REQUIRED).then_some(new_member);
             (error, id)
         })?;
-    let KafkaAnswer::Joined { generation, kind, protocol, leader, skip_assignment, member, members } = joined else {
-        return Err((groups::unexpected(&joined), None));
+    let KafkaAnswer::Joined { generation, kind, protocol, leader, skip_assignment, member, members } = answer else {
+        return Err((groups::unexpected(&answer), None));
     };
     let mut renaming = Renaming::for_member(&session.names);
     let is_consumer = kind == CONSUMER_PROTOCOL_TYPE;

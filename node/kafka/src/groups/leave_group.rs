@@ -7,12 +7,12 @@ use quorate_kafka_protocol::{
     ApiKey, ErrorCode,
     messages::{LeaveGroupRequest, LeaveGroupRequestMember, LeaveGroupResponse, LeaveGroupResponseMember},
 };
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 
 use crate::{groups, session::Session, wire::error::KafkaError};
 
 pub(crate) async fn handle(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &Session,
     version: i16,
     request: LeaveGroupRequest,
@@ -22,7 +22,7 @@ pub(crate) async fn handle(
         ..3 => vec![LeaveGroupRequestMember { member_id: request.member_id, ..LeaveGroupRequestMember::default() }],
         _ => request.members,
     };
-    let left = match leave(member, session, &request.group_id, &leaving).await {
+    let left = match leave(joined, session, &request.group_id, &leaving).await {
         Ok(left) => left,
         Err(error) => return LeaveGroupResponse { error_code: error.code, ..LeaveGroupResponse::default() },
     };
@@ -44,14 +44,14 @@ pub(crate) async fn handle(
 }
 
 async fn leave(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &Session,
     group: &str,
     leaving: &[LeaveGroupRequestMember],
 ) -> Result<Vec<Result<(), KafkaRefusal>>, KafkaError> {
-    let group = groups::parse(member, &session.names, ApiKey::LeaveGroup, group)?;
+    let group = groups::parse(joined, &session.names, ApiKey::LeaveGroup, group)?;
     let members = leaving.iter().map(|member| (member.member_id.clone(), member.group_instance_id.clone())).collect();
-    match groups::send(member, session, &group, KafkaRequest::Leave { group: group.clone(), members }).await? {
+    match groups::send(joined, session, &group, KafkaRequest::Leave { group: group.clone(), members }).await? {
         KafkaAnswer::Left(left) => Ok(left),
         other => Err(groups::unexpected(&other)),
     }

@@ -10,7 +10,7 @@ use quorate_kafka_protocol::{
     messages::{ListGroupsRequest, ListGroupsResponse, ListGroupsResponseGroup},
 };
 use quorate_metadata::GroupAccess;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 
 use crate::{
     groups,
@@ -31,24 +31,24 @@ fn type_of(group: &KafkaGroupSummary) -> &'static str {
 const GROUP_BYTES: usize = 64;
 
 /// Handles the request and encodes the response.
-pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
+pub(crate) async fn respond(session: &Session, joined: &Arc<JoinedNode>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<ListGroupsRequest>()?;
-    let groups = usize::try_from(session.client.broker.coordinators.counts(member).groups).unwrap_or(usize::MAX);
+    let groups = usize::try_from(session.client.broker.coordinators.counts(joined).groups).unwrap_or(usize::MAX);
     let claim = session.memory().extend(claim, groups.saturating_mul(GROUP_BYTES)).await?;
-    let response = handle(member, session, request).await;
+    let response = handle(joined, session, request).await;
     session.memory().encode_claimed(&header, session.throttled(response), claim).await
 }
 
-async fn handle(member: &Arc<Member>, session: &Session, request: ListGroupsRequest) -> ListGroupsResponse {
+async fn handle(joined: &Arc<JoinedNode>, session: &Session, request: ListGroupsRequest) -> ListGroupsResponse {
     let is_wanted = |filter: &[String], value: &str| {
         filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(value))
     };
-    let summaries = match list(member, session).await {
+    let summaries = match list(joined, session).await {
         Ok(summaries) => summaries,
         Err(error) => return ListGroupsResponse { error_code: error.code, ..ListGroupsResponse::default() },
     };
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let is_seen = |group: &KafkaGroupSummary| session.names.access().on_group(&state, &group.name) >= GroupAccess::See;
     let wanted = summaries.into_iter().filter(is_seen).filter(|group| {
         is_wanted(&request.states_filter, group.state) && is_wanted(&request.types_filter, type_of(group))
@@ -62,11 +62,11 @@ async fn handle(member: &Arc<Member>, session: &Session, request: ListGroupsRequ
     ListGroupsResponse { groups: wanted.map(listed).collect(), ..ListGroupsResponse::default() }
 }
 
-async fn list(member: &Arc<Member>, session: &Session) -> Result<Vec<KafkaGroupSummary>, KafkaError> {
+async fn list(joined: &Arc<JoinedNode>, session: &Session) -> Result<Vec<KafkaGroupSummary>, KafkaError> {
     let deadline = default_deadline();
     let list = || (Requester::default(), KafkaRequest::List);
     let lists = (0..COORDINATOR_GROUPS)
-        .map(|index| groups::send_to_coordinator(member, session, index, list(), deadline, None));
+        .map(|index| groups::send_to_coordinator(joined, session, index, list(), deadline, None));
     let mut all = Vec::new();
     for list in join_all(lists).await {
         match list {

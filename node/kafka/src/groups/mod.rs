@@ -26,7 +26,7 @@ use quorate_node_broker::{
     access::{self, GroupChange, PendingAudit},
     coordinators,
 };
-use quorate_node_cluster::{Member, budget::Claim};
+use quorate_node_cluster::{JoinedNode, budget::Claim};
 use quorate_protocol::{ApiError, ErrorCode as ApiCode, coordinator_of};
 use tokio::time::Instant;
 
@@ -38,14 +38,14 @@ use crate::{
 
 /// Parses a group id and checks that the client has the permission that `api` requires. The result does not reveal
 /// whether the group exists.
-pub(super) fn parse(member: &Member, names: &Names, api: ApiKey, name: &str) -> Result<Name, KafkaError> {
+pub(super) fn parse(joined: &JoinedNode, names: &Names, api: ApiKey, name: &str) -> Result<Name, KafkaError> {
     let invalid = ErrorCode::INVALID_GROUP_ID;
     let group = Name::parse_group(name).map_err(|error| KafkaError::new(invalid, error.to_string()))?;
     if group.is_free_form() {
-        member.metadata.state().free_form_groups().map_err(|not_yet| below_level(invalid, &not_yet))?;
+        joined.metadata.state().free_form_groups().map_err(|not_yet| below_level(invalid, &not_yet))?;
     }
     let needed = permissions::on_groups(api);
-    if names.access().on_group(&member.metadata.state(), &group) < needed {
+    if names.access().on_group(&joined.metadata.state(), &group) < needed {
         names.access().audit_denial(&access::group_permission(&group, needed));
         let message = format!("this user does not have permission for this operation on group {group}");
         return Err(KafkaError::new(ErrorCode::GROUP_AUTHORIZATION_FAILED, message));
@@ -54,27 +54,27 @@ pub(super) fn parse(member: &Member, names: &Names, api: ApiKey, name: &str) -> 
 }
 
 /// Returns the bit field of the operations that the client may perform on a group that it has described.
-fn authorized_operations(member: &Member, names: &Names, name: &str, is_requested: bool) -> i32 {
-    let group = is_requested.then(|| parse(member, names, ApiKey::DescribeGroups, name).ok()).flatten();
-    let access = group.map(|group| names.access().on_group(&member.metadata.state(), &group));
+fn authorized_operations(joined: &JoinedNode, names: &Names, name: &str, is_requested: bool) -> i32 {
+    let group = is_requested.then(|| parse(joined, names, ApiKey::DescribeGroups, name).ok()).flatten();
+    let access = group.map(|group| names.access().on_group(&joined.metadata.state(), &group));
     access.map_or(operations::NOT_REQUESTED, operations::on_group)
 }
 
 /// Sends a request to the coordinator of a group, which must be this node. Changes made from outside the group are
 /// recorded in the audit log.
 pub(super) async fn send(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &Session,
     group: &Name,
     request: KafkaRequest,
 ) -> Result<KafkaAnswer, KafkaError> {
     let access = session.names.access();
     let change = if access.audit().is_on() { GroupChange::of_kafka(&request) } else { None };
-    let request = (access.as_member(&member.metadata.state(), group), request);
+    let request = (access.as_member(&joined.metadata.state(), group), request);
     let audit = change.map(|change| {
-        PendingAudit::new(move |outcome| access.audit_group_change(&member.metadata.state(), &change, outcome))
+        PendingAudit::new(move |outcome| access.audit_group_change(&joined.metadata.state(), &change, outcome))
     });
-    let response = send_to_coordinator(member, session, coordinator_of(group), request, default_deadline(), None).await;
+    let response = send_to_coordinator(joined, session, coordinator_of(group), request, default_deadline(), None).await;
     if let Some(audit) = audit {
         let outcome = match &response {
             Ok(KafkaAnswer::OffsetsDeleted(deleted)) if !deleted.contains(&true) => Some(AuditOutcome::Refused),
@@ -96,7 +96,7 @@ pub(super) async fn send(
 /// Sends a request whose response depends on other clients. The memory claim is released once the coordinator has
 /// received the request.
 pub(super) async fn send_and_wait(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &Session,
     group: &Name,
     request: KafkaRequest,
@@ -104,8 +104,8 @@ pub(super) async fn send_and_wait(
 ) -> Result<KafkaAnswer, KafkaError> {
     // The coordinator bounds its own wait by the members' timeouts.
     let deadline = Instant::now() + 3 * *REBALANCE_TIMEOUT_BOUNDS.end();
-    let request = (session.names.access().as_member(&member.metadata.state(), group), request);
-    let response = send_to_coordinator(member, session, coordinator_of(group), request, deadline, Some(claim)).await;
+    let request = (session.names.access().as_member(&joined.metadata.state(), group), request);
+    let response = send_to_coordinator(joined, session, coordinator_of(group), request, deadline, Some(claim)).await;
     response.inspect_err(|error| log(group, error))
 }
 
@@ -127,26 +127,26 @@ fn log(group: &Name, error: &KafkaError) {
 
 /// Sends a request to the coordinator with the given index.
 pub(super) async fn send_to_coordinator(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &Session,
     index: PartitionIndex,
     (by, request): (Requester, KafkaRequest),
     deadline: Instant,
     claim: Option<Claim>,
 ) -> Result<KafkaAnswer, KafkaError> {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let understood = match &request {
         KafkaRequest::ModernHeartbeat(_) => state.modern_groups(),
         _ => state.kafka_batches(),
     };
     let understood = understood.map_err(not_upgraded)?;
-    let topic = coordinators::topic(member, deadline.min(default_deadline())).await.map_err(unavailable)?;
+    let topic = coordinators::topic(joined, deadline.min(default_deadline())).await.map_err(unavailable)?;
     let coordinator = PartitionId { topic, index };
     let response = session
         .client
         .broker
         .coordinators
-        .coordinate_kafka(member, understood, coordinator, (by, request), claim, deadline)
+        .coordinate_kafka(joined, understood, coordinator, (by, request), claim, deadline)
         .await;
     response.map_err(unavailable)?.map_err(KafkaError::from)
 }

@@ -12,7 +12,7 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_metadata::MetadataState;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 
 use crate::{
     groups,
@@ -24,11 +24,11 @@ use crate::{
 };
 
 pub(crate) async fn handle(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &Session,
     request: OffsetCommitRequest,
 ) -> OffsetCommitResponse {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let mut offsets = Vec::new();
     let mut topics: Vec<OffsetCommitResponseTopic> = request
         .topics
@@ -40,7 +40,7 @@ pub(crate) async fn handle(
         instance: request.group_instance_id,
         generation: request.generation_id_or_member_epoch,
     };
-    if let Err(error) = commit(member, session, &request.group_id, caller, offsets).await {
+    if let Err(error) = commit(joined, session, &request.group_id, caller, offsets).await {
         fail(&mut topics, error.code);
     }
     OffsetCommitResponse { topics, ..OffsetCommitResponse::default() }
@@ -55,14 +55,14 @@ pub(crate) fn fail(topics: &mut [OffsetCommitResponseTopic], code: ErrorCode) {
 }
 
 async fn commit(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &Session,
     group: &str,
     caller: Caller,
     offsets: Vec<(PartitionId, KafkaOffset)>,
 ) -> Result<(), KafkaError> {
-    let group = groups::parse(member, &session.names, ApiKey::OffsetCommit, group)?;
-    groups::send(member, session, &group, KafkaRequest::Commit { group: group.clone(), caller, offsets })
+    let group = groups::parse(joined, &session.names, ApiKey::OffsetCommit, group)?;
+    groups::send(joined, session, &group, KafkaRequest::Commit { group: group.clone(), caller, offsets })
         .await
         .map(drop)
 }

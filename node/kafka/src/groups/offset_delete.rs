@@ -11,7 +11,7 @@ use quorate_kafka_protocol::{
         OffsetDeleteResponseTopic,
     },
 };
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 
 use crate::{
     groups,
@@ -20,23 +20,23 @@ use crate::{
 };
 
 pub(crate) async fn handle(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &Session,
     request: OffsetDeleteRequest,
 ) -> OffsetDeleteResponse {
-    match delete(member, session, &request).await {
+    match delete(joined, session, &request).await {
         Ok(topics) => OffsetDeleteResponse { topics, ..OffsetDeleteResponse::default() },
         Err(error) => OffsetDeleteResponse { error_code: error.code, ..OffsetDeleteResponse::default() },
     }
 }
 
 async fn delete(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &Session,
     request: &OffsetDeleteRequest,
 ) -> Result<Vec<OffsetDeleteResponseTopic>, KafkaError> {
-    let group = groups::parse(member, &session.names, ApiKey::OffsetDelete, &request.group_id)?;
-    let state = member.metadata.state();
+    let group = groups::parse(joined, &session.names, ApiKey::OffsetDelete, &request.group_id)?;
+    let state = joined.metadata.state();
     let id = |topic: &OffsetDeleteRequestTopic, number: i32| -> Result<PartitionId, ErrorCode> {
         names::partition_of(session.names.find(&state, &topic.name, 0, ApiKey::OffsetDelete)?, number)
     };
@@ -47,7 +47,7 @@ async fn delete(
     let ids: Vec<Vec<Result<PartitionId, ErrorCode>>> = request.topics.iter().map(for_topic).collect();
     let partitions = ids.iter().flatten().filter_map(|id| id.ok()).collect();
     let deletion = KafkaRequest::DeleteOffsets { group: group.clone(), partitions };
-    let mut deleted = match groups::send(member, session, &group, deletion).await? {
+    let mut deleted = match groups::send(joined, session, &group, deletion).await? {
         KafkaAnswer::OffsetsDeleted(deleted) => deleted.into_iter(),
         other => return Err(groups::unexpected(&other)),
     };

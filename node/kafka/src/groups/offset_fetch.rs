@@ -15,7 +15,7 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_metadata::MetadataState;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -42,18 +42,18 @@ const UNSTABLE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 type Offsets = BTreeMap<PartitionId, Option<KafkaOffset>>;
 
 /// Handles the request and encodes the response.
-pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
+pub(crate) async fn respond(session: &Session, joined: &Arc<JoinedNode>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<OffsetFetchRequest>()?;
     let mut memory = session.memory().incremental();
-    let response = handle(member, session, &mut memory, header.version, request).await;
+    let response = handle(joined, session, &mut memory, header.version, request).await;
     drop(claim);
     memory.encode(&header, session.throttled(response)).await
 }
 
 /// Builds the response. Up to version 7, a request covers a single group.
 async fn handle(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &Session,
     memory: &mut IncrementalClaim<'_>,
     version: i16,
@@ -72,8 +72,8 @@ async fn handle(
         let reader = member_id.map(|id| (id, member_epoch));
         let found = async {
             let found = match version {
-                ..REQUIRE_STABLE_SINCE => once_stable(member, session, &group_id, topics.as_deref()).await?,
-                _ => for_group(member, session, &group_id, reader, topics.as_deref(), request.require_stable).await?,
+                ..REQUIRE_STABLE_SINCE => once_stable(joined, session, &group_id, topics.as_deref()).await?,
+                _ => for_group(joined, session, &group_id, reader, topics.as_deref(), request.require_stable).await?,
             };
             memory.take(size(&found)).await.map(|()| found)
         };
@@ -123,14 +123,14 @@ fn error_response(error_code: ErrorCode, topics: Vec<OffsetFetchRequestTopic>) -
 
 /// Waits until none of the requested offsets is unstable.
 async fn once_stable(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &Session,
     group: &str,
     requested: Option<&[OffsetFetchRequestTopic]>,
 ) -> Result<Vec<OffsetFetchResponseTopic>, KafkaError> {
     let deadline = default_deadline();
     while Instant::now() < deadline {
-        let topics = for_group(member, session, group, None, requested, true).await?;
+        let topics = for_group(joined, session, group, None, requested, true).await?;
         let is_stable = |found: &OffsetFetchResponsePartition| found.error_code != ErrorCode::UNSTABLE_OFFSET_COMMIT;
         if topics.iter().all(|topic| topic.partitions.iter().all(is_stable)) {
             return Ok(topics);
@@ -141,16 +141,16 @@ async fn once_stable(
 }
 
 async fn for_group(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &Session,
     group: &str,
     reader: Option<(String, i32)>,
     requested: Option<&[OffsetFetchRequestTopic]>,
     require_stable: bool,
 ) -> Result<Vec<OffsetFetchResponseTopic>, KafkaError> {
-    let group = groups::parse(member, &session.names, ApiKey::OffsetFetch, group)?;
+    let group = groups::parse(joined, &session.names, ApiKey::OffsetFetch, group)?;
     let request = KafkaRequest::Committed { group: group.clone(), reader, partitions: None };
-    let (committed, pending) = match groups::send(member, session, &group, request).await? {
+    let (committed, pending) = match groups::send(joined, session, &group, request).await? {
         KafkaAnswer::Committed(committed, pending) => (committed, pending),
         other => return Err(groups::unexpected(&other)),
     };
@@ -158,7 +158,7 @@ async fn for_group(
     if require_stable {
         committed.extend(pending.into_iter().map(|id| (id, None)));
     }
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     // The offsets may belong to a topic that is not yet in this node's metadata. Reporting no committed offset could
     // make the consumer skip records.
     let is_missing_from_metadata = |id: &PartitionId| state.topic(id.topic).is_none() && !state.was_deleted(id.topic);

@@ -8,29 +8,29 @@ use quorate_kafka_protocol::{
     ApiKey,
     messages::{SyncGroupRequest, SyncGroupResponse},
 };
-use quorate_node_cluster::{Member, budget::Claim};
+use quorate_node_cluster::{JoinedNode, budget::Claim};
 
 use super::topic_renaming::{CONSUMER_PROTOCOL_TYPE, Renaming};
 use crate::{groups, session::Session, wire::error::KafkaError};
 
 pub(crate) async fn handle(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &Session,
     request: SyncGroupRequest,
     claim: Claim,
 ) -> SyncGroupResponse {
     let error_response =
         |error: KafkaError| SyncGroupResponse { error_code: error.code, ..SyncGroupResponse::default() };
-    sync(member, session, request, claim).await.unwrap_or_else(error_response)
+    sync(joined, session, request, claim).await.unwrap_or_else(error_response)
 }
 
 async fn sync(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     session: &Session,
     request: SyncGroupRequest,
     claim: Claim,
 ) -> Result<SyncGroupResponse, KafkaError> {
-    let group = groups::parse(member, &session.names, ApiKey::SyncGroup, &request.group_id)?;
+    let group = groups::parse(joined, &session.names, ApiKey::SyncGroup, &request.group_id)?;
     let mut renaming = Renaming::for_group(&session.names);
     // Older clients do not send their protocol type. Other protocol types have a different assignment format.
     let may_name_topics = request.protocol_type.as_deref().is_none_or(|kind| kind == CONSUMER_PROTOCOL_TYPE);
@@ -51,7 +51,7 @@ async fn sync(
             .map(|assigned| (assigned.member_id, full(Bytes::copy_from_slice(&assigned.assignment))))
             .collect(),
     };
-    match groups::send_and_wait(member, session, &group, KafkaRequest::Sync(sync), claim).await? {
+    match groups::send_and_wait(joined, session, &group, KafkaRequest::Sync(sync), claim).await? {
         KafkaAnswer::Assigned { kind, protocol, assignment } => Ok(SyncGroupResponse {
             assignment: match kind == CONSUMER_PROTOCOL_TYPE {
                 true => Renaming::for_member(&session.names).assignment(assignment),

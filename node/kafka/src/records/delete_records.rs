@@ -18,7 +18,7 @@ use quorate_node_broker::{
         trim::{self, Trimmable},
     },
 };
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{OffsetQuery, OffsetsRequest, TrimRequest};
 use tokio::{task::consume_budget, time::Instant};
 
@@ -36,19 +36,19 @@ use crate::{
 const HIGH_WATERMARK: i64 = -1;
 
 /// Handles the request and encodes the response.
-pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
+pub(crate) async fn respond(session: &Session, joined: &Arc<JoinedNode>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<DeleteRecordsRequest>()?;
     request_limits::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
     let deadline = deadline(request.timeout_ms);
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let mut seen = SeenPartitions::default();
     let topics = request.topics.into_iter().map(|topic| {
         let ids = seen.find(
             session.names.find(&state, &topic.name, 0, ApiKey::DeleteRecords),
             topic.partitions.iter().map(|requested| requested.partition_index),
         );
-        for_topic(member, session.names.access(), ids, topic, deadline)
+        for_topic(joined, session.names.access(), ids, topic, deadline)
     });
     let topics = join_all(topics);
     drop(state);
@@ -59,7 +59,7 @@ pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Fram
 
 /// Handles the partitions of one topic. `ids` contains the topic id, or an error, for each partition.
 async fn for_topic(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     access: &Access,
     ids: Vec<Result<TopicId, ErrorCode>>,
     requested: DeleteRecordsRequestTopic,
@@ -68,7 +68,7 @@ async fn for_topic(
     let DeleteRecordsRequestTopic { name, partitions } = requested;
     let deleted = partitions.into_iter().zip(ids).map(async |(partition, id)| {
         consume_budget().await;
-        let deleted = delete(member, access, id, &partition, deadline).await;
+        let deleted = delete(joined, access, id, &partition, deadline).await;
         let (low_watermark, error_code) = match deleted {
             Ok(offset) => (offset.cast_signed(), ErrorCode::NONE),
             Err(error) => (-1, error.code),
@@ -80,7 +80,7 @@ async fn for_topic(
 
 /// Deletes the records before an offset and returns the new log start offset.
 async fn delete(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     access: &Access,
     topic: Result<TopicId, ErrorCode>,
     requested: &DeleteRecordsRequestPartition,
@@ -91,12 +91,12 @@ async fn delete(
     let before = match requested.offset {
         HIGH_WATERMARK => {
             let last = OffsetsRequest { topic, partition, query: OffsetQuery::Last };
-            lookups::offsets(member, last, deadline).await?.offset
+            lookups::offsets(joined, last, deadline).await?.offset
         }
         offset => u64::try_from(offset).map_err(|_| ErrorCode::OFFSET_OUT_OF_RANGE)?,
     };
     let request = TrimRequest { topic, partition, before };
-    match trim::trim(member, access, request, Trimmable::WithRetention, deadline).await.map_err(KafkaError::from) {
+    match trim::trim(joined, access, request, Trimmable::WithRetention, deadline).await.map_err(KafkaError::from) {
         Ok(trimmed) => Ok(trimmed.log_start_offset),
         Err(error) if error.code == ErrorCode::INVALID_REQUEST => Err(ErrorCode::POLICY_VIOLATION.into()),
         Err(error) => Err(error),

@@ -20,7 +20,7 @@ use quorate_node_broker::partitions::{
     racks::{LocalFollower, RackView},
     read::{Batches, Delay, Gaps, PartitionReader},
 };
-use quorate_node_cluster::{Member, budget::ClientBudget};
+use quorate_node_cluster::{JoinedNode, budget::ClientBudget};
 use quorate_protocol::{ApiError, ErrorCode as ApiCode, Isolation, ServeFrom};
 use tokio::{
     task::consume_budget,
@@ -84,7 +84,7 @@ struct PartitionFetch {
 }
 
 /// Handles the request and encodes the response.
-pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
+pub(crate) async fn respond(session: &Session, joined: &Arc<JoinedNode>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (mut request, claim) = frame.decode::<FetchRequest>()?;
     request_limits::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
@@ -93,7 +93,7 @@ pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Fram
     let budget = session.client.fetch_session_budget();
     let mut response = match FetchSession::expand(current, &mut request, header.version, &budget) {
         Ok(mut fetch_session) => {
-            let mut response = handle(session, member, request, gaps).await;
+            let mut response = handle(session, joined, request, gaps).await;
             fetch_session.iter_mut().for_each(|fetch_session| fetch_session.reduce(&mut response));
             *session.fetch_session.lock() = fetch_session;
             response
@@ -144,20 +144,20 @@ fn add_leader_hints(session: &Session, version: i16, response: &mut FetchRespons
 }
 
 /// Returns the response once `min_bytes` are available or `max_wait_ms` has elapsed.
-async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest, gaps: Gaps) -> FetchResponse {
+async fn handle(session: &Session, joined: &Arc<JoinedNode>, request: FetchRequest, gaps: Gaps) -> FetchResponse {
     let names = &session.names;
     let turn = session.next_fetch();
     let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
-    let scope = FetchScope::new(&session.client, member, usize::try_from(request.max_bytes).unwrap_or(0), max_wait);
+    let scope = FetchScope::new(&session.client, joined, usize::try_from(request.max_bytes).unwrap_or(0), max_wait);
     let until = scope.until();
     let bytes_min = usize::try_from(request.min_bytes).unwrap_or(0).min(scope.bytes_max());
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let isolation = super::isolation(request.isolation_level);
     let rack = Some(request.rack_id.as_str()).filter(|rack| !rack.is_empty());
     let rack = match [request.replica_id, request.replica_state.replica_id].contains(&DEBUGGING_REPLICA) {
-        true => Some(RackView::of_this_node(member)),
+        true => Some(RackView::of_this_node(joined)),
         false => {
-            rack.and_then(|rack| RackView::new(member, rack, |node| session.client.listener.reaches(member, node)))
+            rack.and_then(|rack| RackView::new(joined, rack, |node| session.client.listener.reaches(joined, node)))
         }
     };
     let mut topics = Vec::with_capacity(request.topics.len());
@@ -168,7 +168,7 @@ async fn handle(session: &Session, member: &Arc<Member>, request: FetchRequest, 
         for requested in &topic.partitions {
             consume_budget().await;
             fetches.push(PartitionFetch::new(
-                member,
+                joined,
                 found.and_then(|id| seen.add(id, requested.partition)),
                 requested,
                 rack.as_ref(),
@@ -249,7 +249,7 @@ async fn changed(budget: &ClientBudget, fetches: &[PartitionFetch]) {
 
 impl PartitionFetch {
     fn new(
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         topic: Result<TopicId, ErrorCode>,
         requested: &FetchRequestPartition,
         rack: Option<&RackView>,
@@ -263,10 +263,10 @@ impl PartitionFetch {
             let offset = offset?;
             let id = id?;
             let Some(follower) = follower else {
-                return Ok(PartitionReader::open(member, id, offset, ServeFrom::Leader)?);
+                return Ok(PartitionReader::open(joined, id, offset, ServeFrom::Leader)?);
             };
             check_follower(follower, requested.current_leader_epoch)?;
-            Ok(PartitionReader::open(member, id, offset, ServeFrom::AnyReplica)?)
+            Ok(PartitionReader::open(joined, id, offset, ServeFrom::AnyReplica)?)
         };
         Self {
             index: requested.partition,

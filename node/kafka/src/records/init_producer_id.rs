@@ -7,7 +7,7 @@ use quorate_kafka_protocol::{
     messages::{InitProducerIdRequest, InitProducerIdResponse},
 };
 use quorate_node_broker::admin;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 
 use crate::{
     log,
@@ -20,14 +20,14 @@ use crate::{
 /// a new id, which serves the same purpose.
 pub(crate) async fn handle(
     session: &Session,
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     version: i16,
     request: InitProducerIdRequest,
 ) -> Result<InitProducerIdResponse, CloseReason> {
     if let Some(id) = &request.transactional_id {
-        return init_producer::handle(session, member, version, id, &request).await;
+        return init_producer::handle(session, joined, version, id, &request).await;
     }
-    Ok(match admin::allocate_producer_id(member, default_deadline()).await {
+    Ok(match admin::allocate_producer_id(joined, default_deadline()).await {
         Ok(id) => InitProducerIdResponse { producer_id: id.0.cast_signed(), ..InitProducerIdResponse::default() },
         Err(error) => {
             tracing::debug!(target: log::TARGET, %error, "cannot allocate a producer id for a Kafka client");

@@ -35,8 +35,8 @@ pub(super) fn fill(
     misdirected: Vec<MisdirectedPartition<'_>>,
     has_hints: bool,
 ) -> Vec<NodeEndpoint> {
-    let Some(member) = session.client.member().ok().filter(|_| !misdirected.is_empty()) else { return Vec::new() };
-    let state = member.metadata.state();
+    let Some(joined) = session.client.joined().ok().filter(|_| !misdirected.is_empty()) else { return Vec::new() };
+    let state = joined.metadata.state();
     let found = misdirected.into_iter().filter_map(|requested| {
         let topic = session.names.find(&state, requested.topic, requested.topic_id, ApiKey::Metadata).ok()?.id;
         Some((PartitionId { topic, index: names::partition(requested.index).ok()? }, requested))
@@ -50,7 +50,7 @@ pub(super) fn fill(
         return Vec::new();
     }
     let wanted: BTreeSet<TopicId> = found.iter().map(|(id, _)| id.topic).collect();
-    let (nodes, topics) = cluster_view(session, member, &state, wanted);
+    let (nodes, topics) = cluster_view(session, joined, &state, wanted);
     let partitions = topics.iter().flat_map(|topic| topic.partitions.iter().map(|partition| (topic.id, partition)));
     let leaders: HashMap<PartitionId, CurrentLeader> = partitions
         .filter_map(|(topic, partition)| {
@@ -65,7 +65,7 @@ pub(super) fn fill(
         let Some(leader) = leaders.get(&id) else { continue };
         let Some((node, node_id)) = brokers(&nodes).find(|(_, number)| *number == leader.leader_id) else { continue };
         // If this node has just found that it is not the leader, a status that says otherwise is stale.
-        if node.id == member.identity.node && !requested.is_fenced {
+        if node.id == joined.identity.node && !requested.is_fenced {
             continue;
         }
         requested.current_leader.clone_from(leader);

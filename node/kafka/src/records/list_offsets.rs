@@ -16,7 +16,7 @@ use quorate_kafka_protocol::{
 };
 use quorate_log_engine::RecordTime;
 use quorate_node_broker::partitions::lookups;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{Isolation, OffsetQuery, OffsetsRequest};
 use tokio::{task::consume_budget, time::Instant};
 
@@ -41,20 +41,20 @@ const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 
 /// Handles the request and encodes the response.
-pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
+pub(crate) async fn respond(session: &Session, joined: &Arc<JoinedNode>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<ListOffsetsRequest>()?;
     request_limits::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
     let isolation = super::isolation(request.isolation_level);
     let deadline = default_deadline();
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let mut seen = SeenPartitions::default();
     let topics = request.topics.into_iter().map(|topic| {
         let ids = seen.find(
             session.names.find_for_group(&state, &topic.name, 0, ApiKey::ListOffsets),
             topic.partitions.iter().map(|requested| requested.partition_index),
         );
-        for_topic(member, ids, topic, isolation, deadline)
+        for_topic(joined, ids, topic, isolation, deadline)
     });
     let topics = join_all(topics);
     drop(state);
@@ -65,7 +65,7 @@ pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Fram
 
 /// Handles the partitions of one topic. `ids` contains the topic id, or an error, for each partition.
 async fn for_topic(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     ids: Vec<Result<TopicId, ErrorCode>>,
     requested: ListOffsetsRequestTopic,
     isolation: Isolation,
@@ -74,7 +74,7 @@ async fn for_topic(
     let ListOffsetsRequestTopic { name, partitions } = requested;
     let found = partitions.into_iter().zip(ids).map(async |(partition, id)| {
         consume_budget().await;
-        let found = find(member, id, &partition, isolation, deadline).await;
+        let found = find(joined, id, &partition, isolation, deadline).await;
         let partition_index = partition.partition_index;
         match found {
             Ok(found) => ListOffsetsResponsePartition { partition_index, ..found },
@@ -90,7 +90,7 @@ async fn for_topic(
 
 /// Returns the offset with the timestamp and leader epoch of its record. Unknown values are -1.
 async fn find(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     topic: Result<TopicId, ErrorCode>,
     requested: &ListOffsetsRequestPartition,
     isolation: Isolation,
@@ -99,13 +99,13 @@ async fn find(
     let id = PartitionId { topic: topic?, index: names::partition(requested.partition_index)? };
     let boundary = async |query| {
         let request = OffsetsRequest { topic: id.topic, partition: id.index, query };
-        let offset = lookups::offsets(member, request, deadline).await?.offset.cast_signed();
+        let offset = lookups::offsets(joined, request, deadline).await?.offset.cast_signed();
         Ok::<_, KafkaError>(ListOffsetsResponsePartition { offset, ..ListOffsetsResponsePartition::default() })
     };
     let is_committed = isolation == Isolation::Committed;
-    let stable_end = async || lookups::transactions(member, id, deadline).await.map(|found| found.last_stable_offset);
+    let stable_end = async || lookups::transactions(joined, id, deadline).await.map(|found| found.last_stable_offset);
     let record = async |wanted| {
-        let Some(found) = lookups::record_at(member, id, wanted, deadline).await? else {
+        let Some(found) = lookups::record_at(joined, id, wanted, deadline).await? else {
             return Ok::<_, KafkaError>(ListOffsetsResponsePartition::default());
         };
         if is_committed && found.offset >= stable_end().await? {
@@ -126,7 +126,7 @@ async fn find(
         LATEST => boundary(OffsetQuery::Last).await,
         EARLIEST => boundary(OffsetQuery::First).await,
         EARLIEST_LOCAL | LATEST_TIERED => {
-            let (first_local, last_tiered) = lookups::tiers(member, id)?;
+            let (first_local, last_tiered) = lookups::tiers(joined, id)?;
             let offset = if requested.timestamp == LATEST_TIERED { last_tiered } else { Some(first_local) };
             Ok(ListOffsetsResponsePartition { offset: offset.map_or(-1, u64::cast_signed), ..Default::default() })
         }

@@ -17,7 +17,7 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_node_broker::partitions::lookups;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use tokio::{task::consume_budget, time::Instant};
 
 use crate::{
@@ -31,19 +31,19 @@ use crate::{
 };
 
 /// Handles the request and encodes the response.
-pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
+pub(crate) async fn respond(session: &Session, joined: &Arc<JoinedNode>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<OffsetForLeaderEpochRequest>()?;
     request_limits::check_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
     let deadline = default_deadline();
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let mut seen = SeenPartitions::default();
     let topics = request.topics.into_iter().map(|topic| {
         let ids = seen.find(
             session.names.find(&state, &topic.topic, 0, ApiKey::OffsetForLeaderEpoch),
             topic.partitions.iter().map(|requested| requested.partition),
         );
-        for_topic(member, ids, topic, deadline)
+        for_topic(joined, ids, topic, deadline)
     });
     let topics = join_all(topics);
     drop(state);
@@ -54,7 +54,7 @@ pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Fram
 
 /// Handles the partitions of one topic. `ids` contains the topic id, or an error, for each partition.
 async fn for_topic(
-    member: &Member,
+    joined: &JoinedNode,
     ids: Vec<Result<TopicId, ErrorCode>>,
     requested: OffsetForLeaderEpochRequestTopic,
     deadline: Instant,
@@ -63,7 +63,7 @@ async fn for_topic(
     let found = partitions.into_iter().zip(ids).map(async |(requested, id)| {
         consume_budget().await;
         let partition = requested.partition;
-        match find(member, id, &requested, deadline).await {
+        match find(joined, id, &requested, deadline).await {
             // Both are -1 if there was no such epoch, as in Kafka.
             Ok((leader_epoch, end_offset)) => OffsetForLeaderEpochResponsePartition {
                 partition,
@@ -83,7 +83,7 @@ async fn for_topic(
 
 /// Returns a leader epoch and its end offset.
 async fn find(
-    member: &Member,
+    joined: &JoinedNode,
     topic: Result<TopicId, ErrorCode>,
     requested: &OffsetForLeaderEpochRequestPartition,
     deadline: Instant,
@@ -91,7 +91,7 @@ async fn find(
     let id = PartitionId { topic: topic?, index: names::partition(requested.partition)? };
     // A negative epoch is unknown, like a future one.
     let epoch = u64::try_from(requested.leader_epoch).unwrap_or(u64::MAX);
-    let lookups::EpochEnd { current, end } = lookups::end_of_epoch(member, id, epoch, deadline).await?;
+    let lookups::EpochEnd { current, end } = lookups::end_of_epoch(joined, id, epoch, deadline).await?;
     // The client's leader epoch is older or newer than this leader's.
     match u64::try_from(requested.current_leader_epoch) {
         Ok(known) if known < current => return Err(ErrorCode::FENCED_LEADER_EPOCH.into()),

@@ -27,7 +27,7 @@ use quorate_node_broker::{
     },
     transactions::Writer,
 };
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::ProduceRequest as Append;
 use quorate_record::{BatchHeader, is_transactional};
 use tokio::{task::consume_budget, time::Instant};
@@ -106,7 +106,7 @@ pub(crate) async fn begin(
     frame: Frame,
 ) -> Result<impl Future<Output = EncodedResponse> + Send + use<>, CloseReason> {
     order.rejected.check_capacity()?;
-    let member = session.allowed()?;
+    let joined = session.allowed()?;
     let session = session.clone();
     let header = frame.header.clone();
     let size = frame.size();
@@ -114,16 +114,16 @@ pub(crate) async fn begin(
     let (request, claim) = frame.decode::<ProduceRequest>()?;
     request_limits::check_count(request.topic_data.iter().map(|topic| topic.partition_data.len()))?;
     let is_early = |state: &MetadataState| state.kafka_batches().is_err_and(|not_yet| not_yet.older.is_empty());
-    admin::wait_for_level(member, is_early).await;
+    admin::wait_for_level(joined, is_early).await;
     // Wait for memory, and read no further requests meanwhile. Rejecting this request would let later batches overtake
     // it, and non-idempotent producers have many in flight.
-    let is_led = || leads_any(&session, member, &request);
+    let is_led = || leads_any(&session, joined, &request);
     let budget = session.client.append_budget();
     let mut claimed = if is_oversized { None } else { append::claim(&budget, size, is_led).await? };
     let acks = request.acks;
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0)).max(TIMEOUT_MIN);
     let deadline = Instant::now() + timeout;
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let request_error = check_acks(acks).err().or_else(|| is_oversized.then(|| too_large(size)));
     // As in Kafka, only a transactional batch needs the id. Some clients send an empty one with all others.
     let mut writer = None;
@@ -156,7 +156,7 @@ pub(crate) async fn begin(
                 let author = *author.as_ref()?;
                 let partition = names::partition(index)?;
                 let append = Append { topic, partition, batch, expected_end_offset: None, timeout };
-                Ok::<_, KafkaError>(append::check(member, &session.client, append, author, writer, claimed.as_mut())?)
+                Ok::<_, KafkaError>(append::check(joined, &session.client, append, author, writer, claimed.as_mut())?)
             };
             let started = match check() {
                 Ok(mut checked) => {
@@ -192,12 +192,12 @@ pub(crate) async fn begin(
 }
 
 /// Returns true if this node leads any partition of the request.
-fn leads_any(session: &Session, member: &Member, request: &ProduceRequest) -> bool {
-    let state = member.metadata.state();
+fn leads_any(session: &Session, joined: &JoinedNode, request: &ProduceRequest) -> bool {
+    let state = joined.metadata.state();
     request.topic_data.iter().any(|topic| {
         let Ok(found) = session.names.find(&state, &topic.name, topic.topic_id, ApiKey::Produce) else { return false };
         let mut indexes = topic.partition_data.iter().filter_map(|partition| names::partition(partition.index).ok());
-        indexes.any(|index| append::leads(member, PartitionId { topic: found.id, index }))
+        indexes.any(|index| append::leads(joined, PartitionId { topic: found.id, index }))
     })
 }
 

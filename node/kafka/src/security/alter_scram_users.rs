@@ -18,7 +18,7 @@ use quorate_kafka_protocol::{
 };
 use quorate_metadata::MetadataState;
 use quorate_node_broker::admin::security;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{SecurityRequest, scram::verifier_of_salted};
 use tokio::time::Instant;
 
@@ -38,7 +38,7 @@ struct Change {
 
 pub(crate) async fn handle(
     session: &Session,
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     request: AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
     let mut by_user: BTreeMap<String, Change> = BTreeMap::new();
@@ -51,7 +51,7 @@ pub(crate) async fn handle(
     let deadline = default_deadline();
     let mut results = Vec::with_capacity(by_user.len());
     for (user, change) in by_user {
-        let altered = alter(session, member, &user, change, deadline).await;
+        let altered = alter(session, joined, &user, change, deadline).await;
         let (error_code, error_message) =
             altered.map_or_else(|error| (error.code, error.message), |()| (ErrorCode::NONE, None));
         results.push(AlterUserScramCredentialsResponseUser { user, error_code, error_message });
@@ -61,12 +61,12 @@ pub(crate) async fn handle(
 
 async fn alter(
     session: &Session,
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     user: &str,
     change: Change,
     deadline: Instant,
 ) -> Result<(), KafkaError> {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     session.names.check_cluster(&state, ApiKey::AlterUserScramCredentials)?;
     if !change.set.is_empty() && !session.client.caller.may_log_in() {
         let message = "setting a password requires TLS, because an eavesdropper could log in with it: \
@@ -74,7 +74,7 @@ async fn alter(
         return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, message));
     }
     let request = change.request(&state, user)?;
-    security::handle(member, &session.client, request, deadline).await?;
+    security::handle(joined, &session.client, request, deadline).await?;
     Ok(())
 }
 

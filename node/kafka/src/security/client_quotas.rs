@@ -15,7 +15,7 @@ use quorate_kafka_protocol::{
 };
 use quorate_metadata::{ChangeUsers, MetadataCommand, UserChange};
 use quorate_node_broker::admin::security;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::SecurityRequest;
 
 use crate::{
@@ -38,10 +38,10 @@ const ALL: i8 = 2;
 
 pub(crate) async fn describe(
     session: &Session,
-    member: &Member,
+    joined: &JoinedNode,
     request: DescribeClientQuotasRequest,
 ) -> DescribeClientQuotasResponse {
-    match find(session, member, &request) {
+    match find(session, joined, &request) {
         Ok(entries) => {
             DescribeClientQuotasResponse { entries: Some(entries), ..DescribeClientQuotasResponse::default() }
         }
@@ -55,10 +55,10 @@ pub(crate) async fn describe(
 
 fn find(
     session: &Session,
-    member: &Member,
+    joined: &JoinedNode,
     request: &DescribeClientQuotasRequest,
 ) -> Result<Vec<DescribeClientQuotasResponseEntry>, KafkaError> {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     session.names.check_cluster(&state, ApiKey::DescribeClientQuotas)?;
     for component in &request.components {
         if !matches!((component.match_type, &component._match), (EXACTLY, Some(_)) | (DEFAULT | ALL, _)) {
@@ -100,7 +100,7 @@ fn entry(of: &QuotaOf, quota: &Quota) -> Option<DescribeClientQuotasResponseEntr
 
 pub(crate) async fn alter(
     session: &Session,
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     request: AlterClientQuotasRequest,
 ) -> AlterClientQuotasResponse {
     let mut entries = Vec::with_capacity(request.entries.len());
@@ -108,7 +108,7 @@ pub(crate) async fn alter(
         Vec::from_iter(entry.entity.iter().map(|part| (part.entity_type.clone(), part.entity_name.clone())))
     };
     for (unique, entry) in reject_duplicates(request.entries, entity) {
-        let altered = ready(unique).and_then(|()| alter_one(session, member, &entry, request.validate_only));
+        let altered = ready(unique).and_then(|()| alter_one(session, joined, &entry, request.validate_only));
         let (error_code, error_message) = match altered.await {
             Ok(()) => (ErrorCode::NONE, None),
             Err(KafkaError { code, message }) => (code, message),
@@ -120,11 +120,11 @@ pub(crate) async fn alter(
 
 async fn alter_one(
     session: &Session,
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     entry: &AlterClientQuotasRequestEntry,
     validate_only: bool,
 ) -> Result<(), KafkaError> {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     session.names.check_cluster(&state, ApiKey::AlterClientQuotas)?;
     let of = parse_entity(&entry.entity)?;
     let ops = reject_duplicates(entry.ops.clone(), |op| op.key.clone());
@@ -136,7 +136,7 @@ async fn alter_one(
         return dry_run(&state, &MetadataCommand::ChangeUsers(change), default_deadline()).await;
     }
     let request = SecurityRequest::SetQuota { of, numbers };
-    security::handle(member, &session.client, request, default_deadline()).await?;
+    security::handle(joined, &session.client, request, default_deadline()).await?;
     Ok(())
 }
 

@@ -11,7 +11,7 @@ use quorate_kafka_protocol::{
     messages::{CreateAclsRequest, CreateAclsRequestAcl, CreateAclsResponse, CreateAclsResponseAcl},
 };
 use quorate_node_broker::admin::security;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::SecurityRequest;
 
 use super::{
@@ -23,8 +23,12 @@ use crate::{
     wire::{error::KafkaError, request_limits::default_deadline},
 };
 
-pub(crate) async fn handle(session: &Session, member: &Arc<Member>, request: CreateAclsRequest) -> CreateAclsResponse {
-    let allowed = session.names.check_cluster(&member.metadata.state(), ApiKey::CreateAcls);
+pub(crate) async fn handle(
+    session: &Session,
+    joined: &Arc<JoinedNode>,
+    request: CreateAclsRequest,
+) -> CreateAclsResponse {
+    let allowed = session.names.check_cluster(&joined.metadata.state(), ApiKey::CreateAcls);
     let read = |acl: &CreateAclsRequestAcl| allowed.clone().and_then(|()| read(session.names.stream(), acl));
     let requested: Vec<_> = request.creations.iter().map(read).collect();
     // All permissions of a user are granted in one request.
@@ -32,7 +36,7 @@ pub(crate) async fn handle(session: &Session, member: &Arc<Member>, request: Cre
     for (user, required) in requested.iter().flatten() {
         if let RequiredPermission::Exactly(grant) = required {
             // As in Kafka, Write does not include Read.
-            let state = member.metadata.state();
+            let state = joined.metadata.state();
             let exists = state.user(user).is_some_and(|row| row.grants.contains(grant));
             let is_narrowed = !exists && grant.transactional_ids().is_none() && state.allows_append_grants();
             by_user.entry(user).or_default().push(match grant {
@@ -44,12 +48,12 @@ pub(crate) async fn handle(session: &Session, member: &Arc<Member>, request: Cre
     let deadline = default_deadline();
     let mut errors = BTreeMap::new();
     for (user, grants) in by_user {
-        let is_known = user.as_str() == ANONYMOUS || member.metadata.state().user(user).is_some();
+        let is_known = user.as_str() == ANONYMOUS || joined.metadata.state().user(user).is_some();
         let request = match is_known {
             true => SecurityRequest::Grant { user: user.clone(), grants },
             false => SecurityRequest::CreateUser { user: user.clone(), grants, password: None },
         };
-        if let Err(error) = security::handle(member, &session.client, request, deadline).await {
+        if let Err(error) = security::handle(joined, &session.client, request, deadline).await {
             errors.insert(user.clone(), KafkaError::from(error));
         }
     }
@@ -57,7 +61,7 @@ pub(crate) async fn handle(session: &Session, member: &Arc<Member>, request: Cre
         let (user, required) = requested.as_ref()?;
         match required {
             RequiredPermission::Exactly(_) => errors.get(user).map_or(Ok(()), |error| Err(error.clone())),
-            RequiredPermission::Any(least) => check_any(member, user, least),
+            RequiredPermission::Any(least) => check_any(joined, user, least),
             RequiredPermission::Nothing => Ok(()),
         }
     };
@@ -87,8 +91,8 @@ fn read(stream: Option<&Name>, acl: &CreateAclsRequestAcl) -> Result<(Name, Requ
 
 /// Checks that a user may already describe a resource, which any permission on it allows. There is no describe-only
 /// permission, and granting read would allow more than was requested.
-fn check_any(member: &Member, user: &Name, least: &Grant) -> Result<(), KafkaError> {
-    let state = member.metadata.state();
+fn check_any(joined: &JoinedNode, user: &Name, least: &Grant) -> Result<(), KafkaError> {
+    let state = joined.metadata.state();
     let permissions = security::rights(&state, user.clone(), None)?;
     let appends =
         matches!(least, Grant::Topics(TopicRight::Read, topics) if permissions.hold(&Grant::append(topics.clone())));

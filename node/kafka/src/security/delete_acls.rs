@@ -10,7 +10,7 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_node_broker::admin::security;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::SecurityRequest;
 
 use super::{
@@ -25,10 +25,14 @@ use crate::{
 /// The maximum number of filters in a request. Each is compared with every permission in the cluster.
 const FILTERS_MAX: usize = 1_000;
 
-pub(crate) async fn handle(session: &Session, member: &Arc<Member>, request: DeleteAclsRequest) -> DeleteAclsResponse {
-    let filter_results = match find(session, member, &request.filters) {
+pub(crate) async fn handle(
+    session: &Session,
+    joined: &Arc<JoinedNode>,
+    request: DeleteAclsRequest,
+) -> DeleteAclsResponse {
+    let filter_results = match find(session, joined, &request.filters) {
         Ok(found) => {
-            let errors = revoke(session, member, found.iter().flatten()).await;
+            let errors = revoke(session, joined, found.iter().flatten()).await;
             found.into_iter().map(|acls| result(acls, &errors)).collect()
         }
         Err(KafkaError { code: error_code, message: error_message }) => {
@@ -40,8 +44,12 @@ pub(crate) async fn handle(session: &Session, member: &Arc<Member>, request: Del
 }
 
 /// Returns the ACLs that each filter matches. An ACL is assigned to the first filter that matches it.
-fn find(session: &Session, member: &Member, filters: &[DeleteAclsRequestFilter]) -> Result<Vec<Vec<Acl>>, KafkaError> {
-    let state = member.metadata.state();
+fn find(
+    session: &Session,
+    joined: &JoinedNode,
+    filters: &[DeleteAclsRequestFilter],
+) -> Result<Vec<Vec<Acl>>, KafkaError> {
+    let state = joined.metadata.state();
     let names = &session.names;
     names.check_cluster(&state, ApiKey::DeleteAcls)?;
     if filters.len() > FILTERS_MAX {
@@ -60,7 +68,7 @@ fn find(session: &Session, member: &Member, filters: &[DeleteAclsRequestFilter])
 /// Revokes the permissions with one request per user, and returns the errors by user.
 async fn revoke<'a>(
     session: &Session,
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     acls: impl Iterator<Item = &'a Acl>,
 ) -> BTreeMap<Name, KafkaError> {
     let mut by_user: BTreeMap<Name, Vec<Grant>> = BTreeMap::new();
@@ -71,7 +79,7 @@ async fn revoke<'a>(
     let mut errors = BTreeMap::new();
     for (user, grants) in by_user {
         let request = SecurityRequest::Revoke { user: user.clone(), grants };
-        if let Err(error) = security::handle(member, &session.client, request, deadline).await {
+        if let Err(error) = security::handle(joined, &session.client, request, deadline).await {
             errors.insert(user, error.into());
         }
     }

@@ -6,7 +6,7 @@ use quorate_kafka_protocol::{
     ApiKey,
     messages::{DescribeAclsRequest, DescribeAclsResponse, DescribeAclsResponseAcl, DescribeAclsResponseResource},
 };
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 
 use super::{
     acl_filter::{Filter, from_describe_request},
@@ -14,8 +14,8 @@ use super::{
 };
 use crate::{session::names::Names, wire::error::KafkaError};
 
-pub(crate) async fn handle(member: &Member, names: &Names, request: DescribeAclsRequest) -> DescribeAclsResponse {
-    match describe(member, names, request) {
+pub(crate) async fn handle(joined: &JoinedNode, names: &Names, request: DescribeAclsRequest) -> DescribeAclsResponse {
+    match describe(joined, names, request) {
         Ok(resources) => DescribeAclsResponse { resources, ..DescribeAclsResponse::default() },
         Err(KafkaError { code: error_code, message: error_message }) => {
             DescribeAclsResponse { error_code, error_message, ..DescribeAclsResponse::default() }
@@ -24,11 +24,11 @@ pub(crate) async fn handle(member: &Member, names: &Names, request: DescribeAcls
 }
 
 fn describe(
-    member: &Member,
+    joined: &JoinedNode,
     names: &Names,
     request: DescribeAclsRequest,
 ) -> Result<Vec<DescribeAclsResponseResource>, KafkaError> {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     names.check_cluster(&state, ApiKey::DescribeAcls)?;
     let Some(filter) = Filter::new(names.stream(), &from_describe_request(request)) else { return Ok(Vec::new()) };
     let mut by_resource: BTreeMap<(i8, i8, String), Vec<DescribeAclsResponseAcl>> = BTreeMap::new();

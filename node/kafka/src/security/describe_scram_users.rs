@@ -9,7 +9,7 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_metadata::{Credential, MetadataState};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 
 use crate::{session::names::Names, wire::error::KafkaError};
 
@@ -17,11 +17,11 @@ use crate::{session::names::Names, wire::error::KafkaError};
 pub(super) const MECHANISMS: [(i8, ScramHash); 2] = [(1, ScramHash::Sha256), (2, ScramHash::Sha512)];
 
 pub(crate) async fn handle(
-    member: &Member,
+    joined: &JoinedNode,
     names: &Names,
     request: DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     if let Err(error) = names.check_cluster(&state, ApiKey::DescribeUserScramCredentials) {
         let KafkaError { code: error_code, message: error_message } = error;
         return DescribeUserScramCredentialsResponse { error_code, error_message, ..Default::default() };

@@ -19,7 +19,7 @@ use quorate_node_broker::{
     quotas::RequestKind,
     session::ClientSession,
 };
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::ApiError;
 use tokio::time::Instant;
 
@@ -97,11 +97,11 @@ impl Session {
     }
 
     /// Returns the node's cluster membership, or an error if the cluster does not serve this client.
-    pub(super) fn allowed(&self) -> Result<&Arc<Member>, ApiError> {
-        let member = self.client.member()?;
-        self.client.access.check(&member.metadata.state(), Requirement::Known)?;
-        self.names.set_cluster(member.identity.cluster);
-        Ok(member)
+    pub(super) fn allowed(&self) -> Result<&Arc<JoinedNode>, ApiError> {
+        let joined = self.client.joined()?;
+        self.client.access.check(&joined.metadata.state(), Requirement::Known)?;
+        self.names.set_cluster(joined.identity.cluster);
+        Ok(joined)
     }
 
     /// Returns the number of this fetch, which is used to rotate the starting partition.

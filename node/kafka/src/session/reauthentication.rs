@@ -8,7 +8,7 @@ use quorate_kafka_protocol::{
     messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse},
 };
 use quorate_metadata::Identity;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use tokio::{sync::Mutex, time::Instant};
 
 use super::Session;
@@ -51,11 +51,11 @@ pub(crate) async fn begin(session: &Session, version: i16, request: SaslHandshak
 /// Handles SaslAuthenticate.
 pub(crate) async fn advance(
     session: &Session,
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     request: SaslAuthenticateRequest,
 ) -> SaslAuthenticateResponse {
     let outcome =
-        session.reauthentication.login.lock().await.advance(&session.client, member, &request.auth_bytes).await;
+        session.reauthentication.login.lock().await.advance(&session.client, joined, &request.auth_bytes).await;
     let outcome = outcome.and_then(|progress| renew(session, progress));
     let response = sasl::response(&outcome);
     // A request out of sequence is not an attempt.

@@ -12,7 +12,7 @@ use quorate_kafka_protocol::{
 };
 use quorate_metadata::MetadataState;
 use quorate_node_broker::{coordinators, transactions};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{ProducerEpoch, coordinator_of};
 
 use super::failure::Failure;
@@ -34,7 +34,7 @@ const FENCED_SINCE: i16 = 2;
 /// Adds all partitions, or none.
 pub(crate) async fn partitions(
     session: &Session,
-    member: &Member,
+    joined: &JoinedNode,
     version: i16,
     request: AddPartitionsToTxnRequest,
 ) -> Result<AddPartitionsToTxnResponse, CloseReason> {
@@ -42,7 +42,7 @@ pub(crate) async fn partitions(
     let requested = request.v3_and_below_topics;
     let producer = ProducerEpoch { id: request.v3_and_below_producer_id, epoch: request.v3_and_below_producer_epoch };
     check_count(requested.iter().map(|topic| topic.partitions.len()))?;
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let id = session.names.transactional_id(&state, &name, ApiKey::AddPartitionsToTxn);
     let found: Vec<_> = requested.iter().map(|topic| find(&session.names, &state, topic)).collect();
     drop(state);
@@ -80,7 +80,7 @@ fn find(
 /// Adds the coordinator of a consumer group.
 pub(crate) async fn offsets(
     session: &Session,
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     version: i16,
     request: AddOffsetsToTxnRequest,
 ) -> Result<AddOffsetsToTxnResponse, CloseReason> {
@@ -89,9 +89,9 @@ pub(crate) async fn offsets(
     let deadline = default_deadline();
     let producer = ProducerEpoch { id: request.producer_id, epoch: request.producer_epoch };
     let added = async {
-        let id = session.names.transactional_id(&member.metadata.state(), name, api)?;
-        let group = groups::parse(member, &session.names, api, &request.group_id)?;
-        let topic = coordinators::topic(member, deadline).await.map_err(groups::unavailable)?;
+        let id = session.names.transactional_id(&joined.metadata.state(), name, api)?;
+        let group = groups::parse(joined, &session.names, api, &request.group_id)?;
+        let topic = coordinators::topic(joined, deadline).await.map_err(groups::unavailable)?;
         let coordinator = PartitionId { topic, index: coordinator_of(&group) };
         Ok::<_, Failure>(transactions::add(&session.client, &id, producer, vec![coordinator], deadline).await?)
     };

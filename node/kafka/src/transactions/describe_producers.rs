@@ -12,7 +12,7 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_node_broker::partitions::lookups;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use tokio::time::Instant;
 
 use crate::{
@@ -31,7 +31,7 @@ const LOOKUPS_MAX: usize = 16;
 const PRODUCER_BYTES: usize = 37;
 
 /// Handles the request and encodes the response.
-pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Frame) -> EncodedResponse {
+pub(crate) async fn respond(session: &Session, joined: &Arc<JoinedNode>, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<DescribeProducersRequest>()?;
     check_count(request.topics.iter().map(|topic| topic.partition_indexes.len()))?;
@@ -41,13 +41,13 @@ pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Fram
     let mut seen = SeenPartitions::default();
     for topic in request.topics {
         let ids = seen.find(
-            session.names.find(&member.metadata.state(), &topic.name, 0, ApiKey::DescribeProducers),
+            session.names.find(&joined.metadata.state(), &topic.name, 0, ApiKey::DescribeProducers),
             topic.partition_indexes.iter().copied(),
         );
         let requested: Vec<_> = ids.into_iter().zip(topic.partition_indexes).collect();
         let mut partitions = Vec::with_capacity(requested.len());
         for chunk in requested.chunks(LOOKUPS_MAX) {
-            let found = join_all(chunk.iter().map(|(id, number)| producers(member, *id, *number, deadline))).await;
+            let found = join_all(chunk.iter().map(|(id, number)| producers(joined, *id, *number, deadline))).await;
             for (&(_, partition_index), found) in chunk.iter().zip(found) {
                 let claimed = memory.take(found.as_ref().map_or(0, Vec::len) * PRODUCER_BYTES).await;
                 let (active_producers, KafkaError { code: error_code, message: error_message }) =
@@ -70,14 +70,14 @@ pub(crate) async fn respond(session: &Session, member: &Arc<Member>, frame: Fram
 }
 
 async fn producers(
-    member: &Arc<Member>,
+    joined: &Arc<JoinedNode>,
     topic: Result<TopicId, ErrorCode>,
     number: i32,
     deadline: Instant,
 ) -> Result<Vec<DescribeProducersResponseProducer>, KafkaError> {
     let id = PartitionId { topic: topic?, index: names::partition(number)? };
     let described =
-        lookups::producers(member, id, deadline).await?.into_iter().map(|status| DescribeProducersResponseProducer {
+        lookups::producers(joined, id, deadline).await?.into_iter().map(|status| DescribeProducersResponseProducer {
             producer_id: status.producer_id,
             producer_epoch: status.epoch.into(),
             last_sequence: status.last_sequence,

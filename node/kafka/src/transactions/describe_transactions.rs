@@ -10,7 +10,7 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_node_broker::transactions;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use tokio::time::Instant;
 
 use super::{failure::Failure, state_name};
@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// Handles the request and encodes the response.
-pub(crate) async fn respond(session: &Session, member: &Member, frame: Frame) -> EncodedResponse {
+pub(crate) async fn respond(session: &Session, joined: &JoinedNode, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<DescribeTransactionsRequest>()?;
     let mut memory = session.memory().incremental();
@@ -33,7 +33,7 @@ pub(crate) async fn respond(session: &Session, member: &Member, frame: Frame) ->
     let mut response = DescribeTransactionsResponse::default();
     for transactional_id in distinct(request.transactional_ids, String::clone) {
         let found = async {
-            let found = describe(session, member, &transactional_id, deadline).await?;
+            let found = describe(session, joined, &transactional_id, deadline).await?;
             let topics = found.topics.iter().map(|topic| 8 + topic.topic.len() + 4 * topic.partitions.len());
             memory.take(64 + transactional_id.len() + topics.sum::<usize>()).await?;
             Ok::<_, Failure>(found)
@@ -53,15 +53,15 @@ pub(crate) async fn respond(session: &Session, member: &Member, frame: Frame) ->
 
 async fn describe(
     session: &Session,
-    member: &Member,
+    joined: &JoinedNode,
     name: &str,
     deadline: Instant,
 ) -> Result<DescribeTransactionsResponseState, Failure> {
     let names = &session.names;
-    let id = names.transactional_id(&member.metadata.state(), name, ApiKey::DescribeTransactions)?;
+    let id = names.transactional_id(&joined.metadata.state(), name, ApiKey::DescribeTransactions)?;
     let found = transactions::describe(&session.client, &id, deadline).await?;
     let found = found.ok_or(KafkaError::from(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND))?;
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let mut by_topic = BTreeMap::<_, Vec<_>>::new();
     for partition in found.participants {
         by_topic.entry(partition.topic).or_default().extend(i32::try_from(partition.index));

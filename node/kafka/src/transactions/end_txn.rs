@@ -5,7 +5,7 @@ use quorate_kafka_protocol::{
     messages::{EndTxnRequest, EndTxnResponse},
 };
 use quorate_node_broker::transactions;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::ProducerEpoch;
 
 use super::failure::Failure;
@@ -20,7 +20,7 @@ const RAISES_EPOCH_SINCE: i16 = 5;
 
 pub(crate) async fn handle(
     session: &Session,
-    member: &Member,
+    joined: &JoinedNode,
     version: i16,
     request: EndTxnRequest,
 ) -> Result<EndTxnResponse, CloseReason> {
@@ -28,7 +28,7 @@ pub(crate) async fn handle(
     let raises_epoch = version >= RAISES_EPOCH_SINCE;
     let producer = ProducerEpoch { id: request.producer_id, epoch: request.producer_epoch };
     let ended = async {
-        let id = session.names.transactional_id(&member.metadata.state(), name, ApiKey::EndTxn)?;
+        let id = session.names.transactional_id(&joined.metadata.state(), name, ApiKey::EndTxn)?;
         let next =
             transactions::end(&session.client, &id, producer, request.committed, raises_epoch, default_deadline());
         Ok::<_, Failure>(next.await?)

@@ -7,7 +7,7 @@ use quorate_kafka_protocol::{
     messages::{InitProducerIdRequest, InitProducerIdResponse},
 };
 use quorate_node_broker::transactions;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::ProducerEpoch;
 
 use super::failure::Failure;
@@ -23,13 +23,13 @@ const FENCED_SINCE: i16 = 4;
 
 pub(crate) async fn handle(
     session: &Session,
-    member: &Member,
+    joined: &JoinedNode,
     version: i16,
     name: &str,
     request: &InitProducerIdRequest,
 ) -> Result<InitProducerIdResponse, CloseReason> {
     let initialized = async {
-        let id = session.names.transactional_id(&member.metadata.state(), name, ApiKey::InitProducerId)?;
+        let id = session.names.transactional_id(&joined.metadata.state(), name, ApiKey::InitProducerId)?;
         let current = match (request.producer_id, request.producer_epoch) {
             (-1, -1) => None,
             (id @ 0.., epoch @ 0..) => Some(ProducerEpoch { id, epoch }),

@@ -8,7 +8,7 @@ use quorate_kafka_protocol::{
     messages::{ListTransactionsRequest, ListTransactionsResponse, ListTransactionsResponseState},
 };
 use quorate_node_broker::transactions::{self, TransactionError, WallClock};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{ErrorCode as ApiCode, TransactionInfo};
 
 use super::state_name;
@@ -22,11 +22,11 @@ const FINISHED: [&str; 4] = ["Empty", "CompleteCommit", "CompleteAbort", "Dead"]
 const UNFINISHED: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
 
 /// Handles the request and encodes the response.
-pub(crate) async fn respond(session: &Session, member: &Member, frame: Frame) -> EncodedResponse {
+pub(crate) async fn respond(session: &Session, joined: &JoinedNode, frame: Frame) -> EncodedResponse {
     let header = frame.header.clone();
     let (request, claim) = frame.decode::<ListTransactionsRequest>()?;
     let mut memory = session.memory().incremental();
-    let listed = list(session, member, &request, &mut memory).await;
+    let listed = list(session, joined, &request, &mut memory).await;
     let mut unknown_state_filters = request.state_filters;
     unknown_state_filters.retain(|state| !FINISHED.contains(&state.as_str()) && !UNFINISHED.contains(&state.as_str()));
     let response = ListTransactionsResponse {
@@ -43,18 +43,18 @@ pub(crate) async fn respond(session: &Session, member: &Member, frame: Frame) ->
 /// Returns `None` if a coordinator on this node, or the memory for the response, is not available.
 async fn list(
     session: &Session,
-    member: &Member,
+    joined: &JoinedNode,
     request: &ListTransactionsRequest,
     memory: &mut IncrementalClaim<'_>,
 ) -> Option<Vec<ListTransactionsResponseState>> {
     let mut listed = Vec::new();
-    if member.metadata.state().topic_named(&TopicName::transactions()).is_none() {
+    if joined.metadata.state().topic_named(&TopicName::transactions()).is_none() {
         return Some(listed);
     }
     let states: HashSet<&str> = request.state_filters.iter().map(String::as_str).collect();
     let producers: HashSet<i64> = request.producer_id_filters.iter().copied().collect();
     let began_before_ms =
-        (request.duration_filter >= 0).then(|| member.clock.now_ms().saturating_sub(request.duration_filter));
+        (request.duration_filter >= 0).then(|| joined.clock.now_ms().saturating_sub(request.duration_filter));
     let is_wanted = |found: &TransactionInfo| {
         (states.is_empty() || states.contains(state_name(found.state)))
             && (producers.is_empty() || producers.contains(&found.producer.id))

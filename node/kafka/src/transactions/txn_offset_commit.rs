@@ -8,7 +8,7 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_node_broker::transactions::{self, OffsetsOf, Writer};
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::ProducerEpoch;
 
 use super::failure::Failure;
@@ -23,13 +23,13 @@ const ADDS_SINCE: i16 = 5;
 
 pub(crate) async fn handle(
     session: &Session,
-    member: &Member,
+    joined: &JoinedNode,
     version: i16,
     request: TxnOffsetCommitRequest,
 ) -> Result<TxnOffsetCommitResponse, CloseReason> {
     let name = &request.transactional_id;
     let api = ApiKey::TxnOffsetCommit;
-    let state = member.metadata.state();
+    let state = joined.metadata.state();
     let mut offsets = Vec::new();
     let topics = request.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.into_iter().map(Into::into).collect();
@@ -44,7 +44,7 @@ pub(crate) async fn handle(
         Caller { member: request.member_id, instance: request.group_instance_id, generation: request.generation_id };
     let committed = async {
         let writer = Writer { id: id?, adds: version >= ADDS_SINCE };
-        let group = groups::parse(member, &session.names, api, &request.group_id)?;
+        let group = groups::parse(joined, &session.names, api, &request.group_id)?;
         let of = OffsetsOf::Kafka(caller);
         let deadline = default_deadline();
         Ok::<_, Failure>(

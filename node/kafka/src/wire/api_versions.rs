@@ -9,7 +9,7 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_node_broker::session::ClientSession;
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 
 use super::{close_reason::CloseReason, frames::Frame};
 
@@ -75,8 +75,8 @@ pub(crate) fn handle(client: &ClientSession, frame: Frame) -> Result<Vec<Bytes>,
     if header.api.versions().contains(&header.version) {
         drop(frame.decode::<ApiVersionsRequest>()?);
         let mut response = list(ErrorCode::NONE);
-        if let Ok(member) = client.member() {
-            add_features(member, &mut response);
+        if let Ok(joined) = client.joined() {
+            add_features(joined, &mut response);
         }
         return Ok(encode_response(&header, &response)?);
     }
@@ -105,9 +105,9 @@ fn list(error_code: ErrorCode) -> ApiVersionsResponse {
 ///
 /// Kafka's other features are omitted. Clients infer support for share groups from them, and a whole Kafka release from
 /// `metadata.version`.
-fn add_features(member: &Member, response: &mut ApiVersionsResponse) {
-    let state = member.metadata.state();
-    let levels = member.replicas.environment().levels;
+fn add_features(joined: &JoinedNode, response: &mut ApiVersionsResponse) {
+    let state = joined.metadata.state();
+    let levels = joined.replicas.environment().levels;
     let short = |level: u32| i16::try_from(level).unwrap_or(i16::MAX);
     // Older Java clients fail on a minimum of 0.
     for (name, min, max, level) in [

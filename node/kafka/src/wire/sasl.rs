@@ -13,7 +13,7 @@ use quorate_node_broker::{
     auth::{LoggedIn, PendingLogin},
     session::{AdmissionError, ClientSession},
 };
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::scram::ScramError;
 
 /// The mechanisms in order of preference, because some tools choose the first one that they support.
@@ -100,7 +100,7 @@ impl Login {
     pub(crate) async fn advance(
         &mut self,
         client: &ClientSession,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         message: &[u8],
     ) -> Result<Progress, SaslError> {
         let logins = &client.broker.logins;
@@ -113,17 +113,17 @@ impl Login {
         match step {
             Self::NotStarted => Err(SaslError::MissingHandshake),
             Self::Chosen(Mechanism::Plain) => {
-                let user = logins.check_plain(member, from, message).await?;
+                let user = logins.check_plain(joined, from, message).await?;
                 Ok(Progress { reply: Bytes::new(), user: Some(user) })
             }
             // These mechanisms have no TLS channel binding, and Kafka clients do not support the variants that do.
             Self::Chosen(Mechanism::Scram(hash)) => {
-                let (challenge, pending) = logins.begin(member, from, hash, message, None)?;
+                let (challenge, pending) = logins.begin(joined, from, hash, message, None)?;
                 *self = Self::Challenged(Box::new(pending));
                 Ok(Progress { reply: challenge.into(), user: None })
             }
             Self::Challenged(pending) => {
-                let (last, user) = logins.finish(member, *pending, message)?;
+                let (last, user) = logins.finish(joined, *pending, message)?;
                 Ok(Progress { reply: last.into(), user: Some(user) })
             }
         }

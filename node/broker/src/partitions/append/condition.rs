@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_node_cluster::Member;
+use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{ApiError, ErrorCode, ProduceResponse};
 use quorate_raft::{AppendError, AppendKind, AppendTicket, KeyCheck, LookupError};
 use tokio::time::{Instant, timeout_at};
@@ -20,19 +20,19 @@ impl Checked {
     /// reads the log, to rule out that an earlier attempt has succeeded.
     pub async fn append_if(
         mut self,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         expected: Option<u64>,
         may_be_retry: bool,
         deadline: Instant,
     ) -> Result<ProduceResponse, AppendRejection> {
         let mut audit = self.audit.begin();
-        let admitted = self.admit_if(member, expected, may_be_retry, &mut audit, deadline).await;
+        let admitted = self.admit_if(joined, expected, may_be_retry, &mut audit, deadline).await;
         Ok(admitted.inspect_err(|rejection| audit.reject(rejection))?.finish().await?)
     }
 
     async fn admit_if(
         mut self,
-        member: &Arc<Member>,
+        joined: &Arc<JoinedNode>,
         expected: Option<u64>,
         may_be_retry: bool,
         audit: &mut WriteAudit,
@@ -59,14 +59,14 @@ impl Checked {
             audit: audit.begin(),
         };
         let validated = async {
-            let partitions = require_index(member, id).await?;
+            let partitions = require_index(joined, id).await?;
             self.rules.indexed_partitions = Some(partitions);
             let key = self.validate(&mut Instant::now()).await?.only_key.ok_or_else(|| {
                 let message =
                     "a condition applies to one key, but the records have several keys or none; give all the same key";
                 ApiError::new(ErrorCode::InvalidRequest, message)
             })?;
-            reject_misplaced(member, id, partitions).await?;
+            reject_misplaced(joined, id, partitions).await?;
             Ok::<_, AppendRejection>((partitions, key))
         };
         let (partitions, key) = match validated.await {

@@ -12,7 +12,7 @@ use quorate_protocol::TopicInfo;
 
 use super::{Snapshot, partitions_of};
 use crate::{
-    Member,
+    JoinedNode,
     health::partition_changes::{Changed, Reader},
 };
 
@@ -26,9 +26,9 @@ pub struct Descriptions {
 
 impl Descriptions {
     /// Returns all topics, sorted by name.
-    pub fn current(&mut self, member: &Member) -> Arc<Vec<TopicInfo>> {
-        let changed = member.changed_partitions(Reader::Descriptions);
-        self.update(&Snapshot::take(member), changed);
+    pub fn current(&mut self, joined: &JoinedNode) -> Arc<Vec<TopicInfo>> {
+        let changed = joined.changed_partitions(Reader::Descriptions);
+        self.update(&Snapshot::take(joined), changed);
         self.topics.clone()
     }
 

@@ -1,50 +1,64 @@
 //! A node that is part of a cluster: its replicas, and its connections to the other nodes.
 
 use std::{
-    collections::BTreeMap,
-    ops::Range,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering::Acquire},
-    },
+    sync::{Arc, atomic::AtomicU64},
     time::Duration,
 };
 
-use quorate_cluster_config::{NodeConfig, NodeId, PartitionId, TopicId};
+use quorate_cluster_config::{NodeConfig, NodeId, PartitionId};
 use quorate_log_engine::JournalOptions;
 use quorate_raft::{DiskSpace, MetadataReplica};
-use tokio::{
-    sync::{Mutex, Semaphore},
-    time::Instant,
-};
+use tokio::{sync::Semaphore, time::Instant};
 
 use crate::{
     Healing,
     budget::Budget,
     certificates::Certificates,
     health::{
-        checked_keys::CheckedKeys, clocks::SharedClock, cluster_view::ClusterView, conditions::TaskConditions,
-        counts::Counts, failure_detector::FailureDetector, liveness::Liveness, node_status::NodeStatus,
-        partners::SharedGroups, peer_details::PeerDetails, peer_status::PeerStatusTable,
+        checked_keys::{IndexingFromArchive, KeyPlacements},
+        clocks::SharedClock,
+        cluster_view::ClusterView,
+        conditions::TaskConditions,
+        counts::Counts,
+        failure_detector::FailureDetector,
+        liveness::Liveness,
+        node_status::NodeStatus,
+        partners::SharedGroups,
+        peer_details::PeerDetails,
+        peer_status::PeerStatusTable,
+        startup::Startup,
     },
     identity::Identity,
     peers::{Delays, Dialer, Directory, Keyring, NodeTransport, RpcPool},
+    producer_ids::ProducerIds,
     registry::{Cleaner, Replicas},
 };
 
 /// The time that new partitions wait for a node that is up but has not responded recently: more than two pings.
 const MISSED_WAIT: Duration = Duration::from_millis(400);
 const MISSED_POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The time that a restarted node waits for current metadata before it uses its stored users, permissions and tasks.
-const OLD_METADATA_AFTER: Duration = Duration::from_secs(10);
 
-/// The state of a running node that has formed or joined a cluster.
+/// A running node that has formed or joined a cluster. All tasks and requests of the node share it.
+///
+/// Each field is a constant, or a component that synchronizes itself, and states its own invariants.
+///
+/// Invariant: only `metadata` is agreed on by the cluster. What the node knows about other nodes may be stale. It
+/// decides where to send a request or which replica should stand for election, but never whether a record is committed.
 #[derive(Debug)]
-pub struct Member {
+pub struct JoinedNode {
+    // This node.
     /// The ids of this node and its cluster.
     pub identity: Identity,
     /// The configuration of this node.
     pub config: NodeConfig,
+    /// The milestones since the start of the process.
+    pub startup: Startup,
+    /// The TLS certificates that this node presents to clients.
+    pub certificates: Arc<Certificates>,
+    /// The slots for client connections. The node reports a condition when none is free.
+    pub(crate) client_slots: Arc<Budget>,
+
+    // Connections to the other nodes.
     /// The dialer for connections to other nodes.
     pub net: Dialer,
     /// The peer addresses of all nodes.
@@ -53,57 +67,49 @@ pub struct Member {
     pub rpc: Arc<RpcPool>,
     /// The measured delays, by which timeouts are extended.
     pub delays: Arc<Delays>,
+    /// The connections for Raft messages.
     pub(crate) transport: Arc<NodeTransport>,
+
+    // Replicas and their storage.
     /// This node's replica of the metadata group.
     pub metadata: Arc<MetadataReplica>,
-    /// True once this node has heard from the metadata leader since startup. Until then its metadata may be stale.
-    pub is_current: AtomicBool,
+    pub(crate) producer_ids: ProducerIds,
     /// The partition replicas on this node.
     pub replicas: Replicas,
     /// The queue and the totals of compaction passes.
     pub cleaner: Cleaner,
+    /// The free space on the disk that holds the logs.
+    pub space: DiskSpace,
     /// The location of the journal, which may have files even if it is switched off.
     pub(crate) journal: JournalOptions,
     /// The permits for concurrent checks of erasure.
     pub(crate) erasure_checks: Arc<Semaphore>,
-    /// The last complete check of the keys of each indexed topic.
-    pub(crate) key_placements: parking_lot::Mutex<BTreeMap<TopicId, CheckedKeys>>,
-    /// The partitions whose key index this node still builds from the archive.
-    pub(crate) indexing: parking_lot::Mutex<Vec<PartitionId>>,
-    /// True if this node had no metadata at startup, so that it may replace a lost one.
-    pub is_new: bool,
-    /// True once all replicas have caught up with their leaders since startup.
-    pub has_caught_up: AtomicBool,
+    pub(crate) key_placements: KeyPlacements,
+    pub(crate) indexing: IndexingFromArchive,
+
+    // The health of the cluster, as this node sees it.
+    /// The failure detector for the other nodes.
+    pub detector: FailureDetector,
+    /// The thread for pings.
+    pub(crate) liveness: Liveness,
+    pub(crate) shared_groups: SharedGroups,
     /// The latest status and report of each other node.
     pub peer_statuses: PeerStatusTable,
     pub(crate) peer_details: PeerDetails,
     /// The cluster time.
     pub clock: Arc<SharedClock>,
-    /// The failure detector for the other nodes.
-    pub detector: FailureDetector,
-    pub(crate) shared_groups: SharedGroups,
-    /// The thread for pings.
-    pub(crate) liveness: Liveness,
     /// The fitness of all nodes.
     pub healing: Arc<Healing>,
-    /// The free space on the disk that holds the logs.
-    pub space: DiskSpace,
     /// The conditions that background tasks have set.
     pub(crate) task_conditions: TaskConditions,
-    /// The slots for client connections. The node reports a condition when none is free.
-    pub(crate) client_slots: Arc<Budget>,
-    /// The TLS certificates that this node presents to clients.
-    pub certificates: Arc<Certificates>,
+    /// The counts of partitions by their health, as of the last request for them. The lock is held while they are
+    /// updated from the other components, none of which takes it.
+    pub(crate) counts: parking_lot::Mutex<Counts>,
     /// The number of elections that replicas of this node have started because their leader was gone.
     pub elections: AtomicU64,
-    /// The time at which this node became active in the cluster, since startup.
-    pub began: Instant,
-    pub(crate) producer_ids: Mutex<Range<u64>>,
-    /// The counts of partitions by their health, as of the last request for them.
-    pub(crate) counts: parking_lot::Mutex<Counts>,
 }
 
-impl Member {
+impl JoinedNode {
     /// Returns true if the cluster was formed with authentication required, but the metadata does not record that yet.
     pub fn is_enabling_authentication(&self) -> bool {
         // Checking whether users exist would be wrong: the owner may create one first.
@@ -164,7 +170,7 @@ impl Member {
         nodes
     }
 
-    /// Like [`Member::responsive_nodes`], but gives unresponsive nodes time to respond. A node that has just started
+    /// Like [`JoinedNode::responsive_nodes`], but gives unresponsive nodes time to respond. A node that has just started
     /// counts as unresponsive until the next ping and as down until the next poll, and would permanently miss its share
     /// of a new topic.
     pub async fn nodes_for_new_partitions(&self) -> Vec<NodeId> {
@@ -206,7 +212,7 @@ impl Member {
     pub fn knows_users(&self) -> bool {
         !self.is_enabling_authentication()
             && !self.awaits_restore()
-            && (!self.awaits_metadata() || self.metadata.state().users_revision() == 0)
+            && (!self.startup.awaits_metadata() || self.metadata.state().users_revision() == 0)
     }
 
     /// Returns true if the cluster is to be restored from an archive, but does not have its topics and users yet.
@@ -218,10 +224,5 @@ impl Member {
     pub fn set_notice(&self, kind: &'static str, message: Option<String>) {
         let notice = |message| quorate_protocol::Condition { unhealthy: false, ..self.unhealthy(kind, message) };
         self.task_conditions.set(kind, message.map(notice));
-    }
-
-    /// Returns true if this node has just started and is still waiting for current metadata.
-    pub(crate) fn awaits_metadata(&self) -> bool {
-        !self.is_current.load(Acquire) && self.began.elapsed() < OLD_METADATA_AFTER
     }
 }
