@@ -92,7 +92,7 @@ mod tests {
             (Errno::BADMSG.into(), FailureKind::Device),
             (Errno::NOENT.into(), FailureKind::Missing),
             (Errno::ACCESS.into(), FailureKind::Other),
-            (Errno::DQUOT.into(), FailureKind::Shortage(Shortage::Room)),
+            (Errno::DQUOT.into(), FailureKind::Shortage(Shortage::DiskSpace)),
         ] {
             assert_eq!(FailureKind::of(&error), kind, "{error:?}");
         }

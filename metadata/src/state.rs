@@ -27,7 +27,7 @@ pub use authority::{Authority, AuthorityRow, FormerAuthority};
 pub use backup::{BackupChange, BackupRow};
 pub use healing::{HealingChange, HealingRow, RebuildCause};
 pub use invitations::{Invitation, InvitedNode};
-pub use levels::{KafkaBatches, KeyedBatches, LEVELS, Levels, NoKafkaBatches, Transactions};
+pub use levels::{KafkaBatches, KeyedBatches, LEVELS, LevelTooLow, Levels, Transactions};
 pub use nodes::{Leaving, NodePlace, NodeRow};
 pub use peers::{PeerSecurity, PeersRow};
 pub use pins::{PinRow, Reassignment, Targets};

@@ -94,7 +94,7 @@ impl DiskSpace {
     /// if the disk has free space.
     #[must_use]
     pub fn without_room(&self) -> u64 {
-        let postponed = self.0.postponed.lock().values().filter(|shortage| **shortage == Shortage::Room).count();
+        let postponed = self.0.postponed.lock().values().filter(|shortage| **shortage == Shortage::DiskSpace).count();
         self.0.stopped.load(Relaxed) + postponed as u64
     }
 

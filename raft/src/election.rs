@@ -203,7 +203,7 @@ impl RaftReplica {
 
     /// Returns true if this replica leads without reaching a majority: the others may have elected a new leader.
     #[must_use]
-    pub fn is_muted(&self) -> bool {
+    pub fn leads_without_quorum(&self) -> bool {
         self.muted().load(Acquire)
     }
 

@@ -114,7 +114,7 @@ impl ClientBudget {
 
     /// Marks the demand of this origin as met, so that it stops reducing the shares of others until it needs more.
     pub fn satisfied(&self) {
-        self.budget.state.lock().shares.is_satisfied(self.origin);
+        self.budget.state.lock().shares.clear_demand(self.origin);
     }
 
     /// Waits until the units can be claimed. A request larger than the whole budget claims the whole budget.

@@ -127,7 +127,7 @@ impl Shares {
     }
 
     /// Clears the unmet demand of an origin, unless it has waiting claims.
-    pub(super) fn is_satisfied(&mut self, origin: Origin) {
+    pub(super) fn clear_demand(&mut self, origin: Origin) {
         if self.accounts.get(&origin).is_none_or(|account| account.waiting.is_empty()) {
             self.demand.remove(&origin);
         }

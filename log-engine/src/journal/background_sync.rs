@@ -104,7 +104,7 @@ impl DirtySegment {
         if let Err(error) = &settled
             && self.log.failure().is_none()
         {
-            let is_full = Shortage::of(error) == Some(Shortage::Room);
+            let is_full = Shortage::of(error) == Some(Shortage::DiskSpace);
             if !is_full || self.file.has_failed() || self.log.is_closed() {
                 self.log.poison(&format!("{}: {error}", self.file.path.display()), is_full);
             }

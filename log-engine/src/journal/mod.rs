@@ -234,7 +234,7 @@ fn remove_files(vfs: &dyn Vfs, directory: &Path) -> io::Result<()> {
 fn at(path: &Path) -> impl FnOnce(io::Error) -> io::Error {
     move |error| {
         let advice = match Shortage::of(&error) {
-            Some(Shortage::Room) => "; free disk space, then restart the node",
+            Some(Shortage::DiskSpace) => "; free disk space, then restart the node",
             Some(Shortage::Files) => "; raise the open file limit, then restart the node",
             None => "",
         };

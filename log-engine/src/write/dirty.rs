@@ -84,7 +84,7 @@ impl Dirty {
     pub(super) fn write_if_room(&self, is_journaled: bool, counters: &Counters) -> Result<bool, LogFailure> {
         let mut is_written = true;
         guarded(&self.log, &self.file, || match self.write_file(is_journaled, counters) {
-            Err(error) if self.done.is_empty() && Shortage::of(&error) == Some(Shortage::Room) => {
+            Err(error) if self.done.is_empty() && Shortage::of(&error) == Some(Shortage::DiskSpace) => {
                 is_written = false;
                 Ok(())
             }
@@ -157,7 +157,7 @@ pub(super) fn guarded(
         return Err(failure.clone());
     }
     let failed = |error: io::Error| {
-        log.poison(&format!("{}: {error}", file.path.display()), Shortage::of(&error) == Some(Shortage::Room))
+        log.poison(&format!("{}: {error}", file.path.display()), Shortage::of(&error) == Some(Shortage::DiskSpace))
     };
     operation().map_err(failed)
 }

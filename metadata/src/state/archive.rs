@@ -9,7 +9,7 @@ use quorate_cluster_config::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Assignment, BackupRow, Counters, MetadataState, NoKafkaBatches, Row, TopicRow,
+    Assignment, BackupRow, Counters, LevelTooLow, MetadataState, Row, TopicRow,
     recoveries::{IDS_SKIPPED, PRODUCER_IDS_SKIPPED},
 };
 use crate::command::{MetadataRefusal, MetadataReply};
@@ -92,8 +92,8 @@ impl MetadataState {
     ///
     /// # Errors
     /// While a node may run an older build.
-    pub fn allows_archive(&self) -> Result<(), NoKafkaBatches> {
-        self.kafka_from(ARCHIVE_LEVEL, "archives").map(drop)
+    pub fn allows_archive(&self) -> Result<(), LevelTooLow> {
+        self.require_level(ARCHIVE_LEVEL, "archives")
     }
 
     /// The cluster's use of archives.

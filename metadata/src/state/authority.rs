@@ -6,7 +6,7 @@ use std::{fmt, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
-use super::{MetadataState, NoKafkaBatches, Row};
+use super::{LevelTooLow, MetadataState, Row};
 use crate::command::{MetadataRefusal, MetadataReply};
 
 /// The level that introduces the CA.
@@ -60,8 +60,8 @@ impl MetadataState {
     ///
     /// # Errors
     /// While a node may run an older build.
-    pub fn allows_authority(&self) -> Result<(), NoKafkaBatches> {
-        self.kafka_from(AUTHORITY, "cluster-issued certificates").map(|_| ())
+    pub fn allows_authority(&self) -> Result<(), LevelTooLow> {
+        self.require_level(AUTHORITY, "cluster-issued certificates")
     }
 
     /// Replaces the CA with this revision, which is 0 if there never was one.

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use quorate_cluster_config::{ClusterId, NodeId, Timeline, TopicId};
 use serde::{Deserialize, Serialize};
 
-use super::{ArchivedTopic, MetadataState, NoKafkaBatches, RestoreSource, Row};
+use super::{ArchivedTopic, LevelTooLow, MetadataState, RestoreSource, Row};
 use crate::command::{MetadataRefusal, MetadataReply};
 
 const LEVEL: u32 = 12;
@@ -50,8 +50,8 @@ impl MetadataState {
     ///
     /// # Errors
     /// While a node may run an older build.
-    pub fn tracks_backup(&self) -> Result<(), NoKafkaBatches> {
-        self.kafka_from(LEVEL, "planned restores").map(drop)
+    pub fn tracks_backup(&self) -> Result<(), LevelTooLow> {
+        self.require_level(LEVEL, "planned restores")
     }
 
     /// The progress of the backup and of restores.

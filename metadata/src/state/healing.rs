@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use quorate_cluster_config::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::{Leaving, MetadataState, NoKafkaBatches, NodeRow, Row};
+use super::{Leaving, LevelTooLow, MetadataState, NodeRow, Row};
 use crate::command::{Join, MetadataRefusal, MetadataReply};
 
 type Applied = Result<(MetadataReply, Vec<Row>), MetadataRefusal>;
@@ -89,8 +89,8 @@ impl MetadataState {
     ///
     /// # Errors
     /// While a node may run an older build.
-    pub fn allows_healing(&self) -> Result<(), NoKafkaBatches> {
-        self.kafka_from(HEALING, "automatic rebuilds").map(drop)
+    pub fn allows_healing(&self) -> Result<(), LevelTooLow> {
+        self.require_level(HEALING, "automatic rebuilds")
     }
 
     /// The node that has joined with this token.

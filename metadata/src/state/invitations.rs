@@ -10,7 +10,7 @@ use std::sync::Arc;
 use quorate_cluster_config::{InvitationVerifier, NodeId, limits::INVITATIONS_MAX};
 use serde::{Deserialize, Serialize};
 
-use super::{MetadataState, NoKafkaBatches, Row};
+use super::{LevelTooLow, MetadataState, Row};
 use crate::command::{Join, MetadataRefusal, MetadataReply};
 
 type Applied = Result<(MetadataReply, Vec<Row>), MetadataRefusal>;
@@ -55,8 +55,8 @@ impl MetadataState {
     ///
     /// # Errors
     /// While a node may run an older build.
-    pub fn check_invitations_understood(&self) -> Result<(), NoKafkaBatches> {
-        self.kafka_from(INVITATIONS, "node invitations").map(|_| ())
+    pub fn check_invitations_understood(&self) -> Result<(), LevelTooLow> {
+        self.require_level(INVITATIONS, "node invitations")
     }
 
     /// Stores an invitation. Removes those that have expired by `now_ms`.

@@ -95,7 +95,7 @@ pub struct KeyedBatches(());
 /// A feature needs a higher metadata level than the cluster has.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{subject} need metadata level {needed}, and the cluster is at level {level}: {}", self.advice())]
-pub struct NoKafkaBatches {
+pub struct LevelTooLow {
     /// The feature.
     pub subject: &'static str,
     /// The level that it needs.
@@ -106,7 +106,7 @@ pub struct NoKafkaBatches {
     pub older: Vec<NodeId>,
 }
 
-impl NoKafkaBatches {
+impl LevelTooLow {
     fn advice(&self) -> String {
         match &self.older[..] {
             [] => "it is raised automatically once all nodes are up".to_owned(),
@@ -136,49 +136,49 @@ impl MetadataState {
     ///
     /// # Errors
     /// While a node may run an older build.
-    pub fn kafka_batches(&self) -> Result<KafkaBatches, NoKafkaBatches> {
-        self.kafka_from(KAFKA_BATCHES, "batches from Kafka clients")
+    pub fn kafka_batches(&self) -> Result<KafkaBatches, LevelTooLow> {
+        self.require_level(KAFKA_BATCHES, "batches from Kafka clients").map(|()| KafkaBatches(()))
     }
 
     /// Checks that partitions may contain batches with idempotency keys.
     ///
     /// # Errors
     /// While a node may run an older build.
-    pub fn keyed_batches(&self) -> Result<KeyedBatches, NoKafkaBatches> {
-        self.kafka_from(KEYED_BATCHES, "idempotency keys").map(|_| KeyedBatches(()))
+    pub fn keyed_batches(&self) -> Result<KeyedBatches, LevelTooLow> {
+        self.require_level(KEYED_BATCHES, "idempotency keys").map(|()| KeyedBatches(()))
     }
 
     /// Checks that partitions and coordinators may store transactions.
     ///
     /// # Errors
     /// While a node may run an older build.
-    pub fn transactions(&self) -> Result<Transactions, NoKafkaBatches> {
-        self.kafka_from(TRANSACTIONS, "transactions").map(|_| Transactions(()))
+    pub fn transactions(&self) -> Result<Transactions, LevelTooLow> {
+        self.require_level(TRANSACTIONS, "transactions").map(|()| Transactions(()))
     }
 
     /// Checks that coordinators may store groups whose members use `group.protocol=consumer`.
     ///
     /// # Errors
     /// While a node may run an older build.
-    pub fn modern_groups(&self) -> Result<KafkaBatches, NoKafkaBatches> {
-        self.kafka_from(MODERN_GROUPS, "groups with group.protocol=consumer")
+    pub fn modern_groups(&self) -> Result<KafkaBatches, LevelTooLow> {
+        self.require_level(MODERN_GROUPS, "groups with group.protocol=consumer").map(|()| KafkaBatches(()))
     }
 
     /// Checks that coordinators may store groups with [free-form](quorate_cluster_config::Name::is_free_form) names.
     ///
     /// # Errors
     /// While a node may run an older build.
-    pub fn free_form_groups(&self) -> Result<(), NoKafkaBatches> {
+    pub fn free_form_groups(&self) -> Result<(), LevelTooLow> {
         let (level, subject) = FREE_FORM_GROUPS;
-        self.kafka_from(level, subject).map(drop)
+        self.require_level(level, subject)
     }
 
     /// Checks that coordinators may store negative committed offsets.
     ///
     /// # Errors
     /// While a node may run an older build.
-    pub fn negative_offsets(&self) -> Result<(), NoKafkaBatches> {
-        self.kafka_from(NEGATIVE_OFFSETS, "negative committed offsets").map(drop)
+    pub fn negative_offsets(&self) -> Result<(), LevelTooLow> {
+        self.require_level(NEGATIVE_OFFSETS, "negative committed offsets")
     }
 
     /// Returns true if the Kafka UUID of a topic depends on the cluster, or `None` if this metadata is too old to tell.
@@ -199,13 +199,13 @@ impl MetadataState {
         self.level() >= OWNED_MEMBERS
     }
 
-    pub(super) fn kafka_from(&self, needed: u32, subject: &'static str) -> Result<KafkaBatches, NoKafkaBatches> {
+    pub(super) fn require_level(&self, needed: u32, subject: &'static str) -> Result<(), LevelTooLow> {
         if self.level() >= needed {
-            return Ok(KafkaBatches(()));
+            return Ok(());
         }
         let counts = self.nodes.values().filter(|row| row.leaving != Some(super::Leaving::Dead));
         let older = counts.filter(|row| row.levels.max < needed).map(|row| row.id).collect();
-        Err(NoKafkaBatches { subject, needed, level: self.level(), older })
+        Err(LevelTooLow { subject, needed, level: self.level(), older })
     }
 
     /// Checks that a build that supports `levels` can read and apply this metadata.

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use quorate_cluster_config::{NodeId, NodeKey};
 use serde::{Deserialize, Serialize};
 
-use super::{Leaving, MetadataState, NoKafkaBatches, Row};
+use super::{Leaving, LevelTooLow, MetadataState, Row};
 use crate::command::{MetadataRefusal, MetadataReply};
 
 type Applied = Result<(MetadataReply, Vec<Row>), MetadataRefusal>;
@@ -83,8 +83,8 @@ impl MetadataState {
     ///
     /// # Errors
     /// While a node may run an older build.
-    pub fn allows_node_keys(&self) -> Result<(), NoKafkaBatches> {
-        self.kafka_from(NODE_KEYS, "encrypted connections between nodes").map(|_| ())
+    pub fn allows_node_keys(&self) -> Result<(), LevelTooLow> {
+        self.require_level(NODE_KEYS, "encrypted connections between nodes")
     }
 
     /// The nodes that have not registered a key, excluding those declared dead.

@@ -71,8 +71,8 @@ impl MetadataState {
     ///
     /// # Errors
     /// While a node may run an older build.
-    pub fn allows_pins(&self) -> Result<(), super::NoKafkaBatches> {
-        self.kafka_from(PINS, "reassignments to named nodes").map(drop)
+    pub fn allows_pins(&self) -> Result<(), super::LevelTooLow> {
+        self.require_level(PINS, "reassignments to named nodes")
     }
 
     /// The pin of a partition.

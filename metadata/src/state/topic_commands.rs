@@ -14,7 +14,7 @@ use quorate_cluster_config::{
     },
 };
 
-use super::{MetadataState, NoKafkaBatches, TopicAlteration, levels::COMPACTION, topics::TOPIC_OPTIONS};
+use super::{LevelTooLow, MetadataState, TopicAlteration, levels::COMPACTION, topics::TOPIC_OPTIONS};
 use crate::command::MetadataCommand;
 
 /// The reason why there is no command for a request.
@@ -29,7 +29,7 @@ pub enum TopicCommandError {
         /// The option.
         name: String,
         /// The level that it needs.
-        cause: NoKafkaBatches,
+        cause: LevelTooLow,
     },
 }
 
@@ -120,11 +120,11 @@ impl MetadataState {
         for (name, value) in options.iter() {
             self.check_option_level(name)?;
             if name == CLEANUP_POLICY && value.is_some_and(|policy| policy.contains("compact")) {
-                let checked = self.kafka_from(COMPACTION, "compacted topics");
+                let checked = self.require_level(COMPACTION, "compacted topics");
                 checked.map_err(|cause| TopicCommandError::Level { name: name.to_owned(), cause })?;
             }
             if name == REMOTE_STORAGE_ENABLE && value == Some("true") {
-                let checked = self.kafka_from(ARCHIVE_LEVEL, "tiered topics");
+                let checked = self.require_level(ARCHIVE_LEVEL, "tiered topics");
                 checked.map_err(|cause| TopicCommandError::Level { name: name.to_owned(), cause })?;
             }
         }
@@ -132,7 +132,7 @@ impl MetadataState {
     }
 
     fn check_option_level(&self, name: &str) -> Result<(), TopicCommandError> {
-        let checked = self.kafka_from(TopicOption::named(name)?.level, "topic options");
+        let checked = self.require_level(TopicOption::named(name)?.level, "topic options");
         checked.map(drop).map_err(|cause| TopicCommandError::Level { name: name.to_owned(), cause })
     }
 }

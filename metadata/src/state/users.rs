@@ -9,7 +9,7 @@ use quorate_cluster_config::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Map, MetadataState, NoKafkaBatches, Row};
+use super::{LevelTooLow, Map, MetadataState, Row};
 use crate::{
     access::{EVERYTHING, Identity, Rights},
     command::{MetadataRefusal, MetadataReply},
@@ -179,9 +179,9 @@ impl MetadataState {
     ///
     /// # Errors
     /// While a node may run an older build.
-    pub fn check_users_understood(&self, change: &UserChange) -> Result<(), NoKafkaBatches> {
+    pub fn check_users_understood(&self, change: &UserChange) -> Result<(), LevelTooLow> {
         let (level, subject) = change.level();
-        self.kafka_from(level, subject)?;
+        self.require_level(level, subject)?;
         Ok(())
     }
 

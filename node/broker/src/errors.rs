@@ -139,7 +139,7 @@ pub(crate) fn of_batch(error: &BatchError) -> ApiError {
 }
 
 /// Returns the error for a feature that needs a higher metadata level.
-pub(crate) fn below_level(not_yet: &quorate_metadata::NoKafkaBatches) -> ApiError {
+pub(crate) fn below_level(not_yet: &quorate_metadata::LevelTooLow) -> ApiError {
     // If no node is too old, the metadata level is about to be raised.
     let code = if not_yet.older.is_empty() { ErrorCode::NotReady } else { ErrorCode::NotUpgraded };
     ApiError::new(code, not_yet.to_string())

@@ -15,8 +15,8 @@ pub const REPLACE_NODE: &str = "do not restore a backup: if the other nodes have
 /// Returns the remedy if the error reports a lack of disk space, file descriptors or write access, and `otherwise` if
 /// not.
 pub fn for_shortage(error: &impl Display, otherwise: impl Display) -> String {
-    match Shortage::told_by(&error.to_string()) {
-        Some(Shortage::Room) => {
+    match Shortage::from_message(&error.to_string()) {
+        Some(Shortage::DiskSpace) => {
             "this does not mean that data is damaged: free some space on that disk or raise its quota, \
             without deleting anything in the data directory, and start the node again"
                 .to_owned()

@@ -83,7 +83,7 @@ impl Identity {
 
     /// Returns true if this node formed its cluster with a cluster secret.
     #[must_use]
-    pub fn is_formed_closed(&self) -> bool {
+    pub fn was_formed_with_authentication(&self) -> bool {
         matches!(self.origin, Origin::FormedClosed(_))
     }
 

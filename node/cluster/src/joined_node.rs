@@ -113,7 +113,7 @@ impl JoinedNode {
     /// Returns true if the cluster was formed with authentication required, but the metadata does not record that yet.
     pub fn is_enabling_authentication(&self) -> bool {
         // Checking whether users exist would be wrong: the owner may create one first.
-        self.identity.is_formed_closed() && self.metadata.state().unchanged_anonymous().is_some()
+        self.identity.was_formed_with_authentication() && self.metadata.state().unchanged_anonymous().is_some()
     }
 
     /// Returns the current state of all replicas, as far as this node knows it.

@@ -13,7 +13,7 @@ impl KvError {
     /// Returns the exhausted resource, disk space or open files, if that is the cause. The same call may succeed later.
     #[must_use]
     pub fn shortage(&self) -> Option<Shortage> {
-        Shortage::told_by(&self.0)
+        Shortage::from_message(&self.0)
     }
 
     /// Returns the cause. RocksDB reports it only as text, and also speaks of corruption if files are missing, unreadable or of a

@@ -65,7 +65,7 @@ fn a_start_on_a_full_disk_fails_and_a_later_one_finds_everything() {
     let disk = crashed(3);
     disk.set_capacity(Some(disk.bytes_used()));
     let error = start(&disk).err().unwrap();
-    assert_eq!(Shortage::of(&error), Some(Shortage::Room), "{error}");
+    assert_eq!(Shortage::of(&error), Some(Shortage::DiskSpace), "{error}");
     let text = error.to_string();
     assert!(text.contains("/replicas/") && text.contains("free disk space, then restart the node"), "{text}");
     disk.set_capacity(None);
@@ -78,7 +78,7 @@ fn many_logs_are_replayed_by_several_threads() {
     let disk = crashed(60);
     disk.inject(Filter::on(OperationKind::Write).suffix(first_segment(40)), Fault::Full);
     let error = start(&disk).unwrap_err();
-    assert_eq!(Shortage::of(&error), Some(Shortage::Room), "{error}");
+    assert_eq!(Shortage::of(&error), Some(Shortage::DiskSpace), "{error}");
     disk.heal_all();
     let recovery = recover_journal(&journal_options(disk.vfs(), true)).unwrap();
     assert_eq!((recovery.logs, recovery.bytes), (60, 60 * 96));

@@ -6,7 +6,7 @@ use quorate_cluster_config::{ANONYMOUS, Name, Quota, QuotaKind, QuotaOf};
 use serde::{Deserialize, Serialize};
 
 use super::change::{Changed, find, refuse};
-use crate::state::{MetadataState, NoKafkaBatches, Row};
+use crate::state::{LevelTooLow, MetadataState, Row};
 
 /// The level that introduces quotas.
 pub(super) const QUOTAS: u32 = 5;
@@ -39,8 +39,8 @@ impl MetadataState {
     ///
     /// # Errors
     /// While a node may run an older build.
-    pub fn check_quotas_understood(&self) -> Result<(), NoKafkaBatches> {
-        self.kafka_from(QUOTAS, "quotas").map(|_| ())
+    pub fn check_quotas_understood(&self) -> Result<(), LevelTooLow> {
+        self.require_level(QUOTAS, "quotas")
     }
 }
 

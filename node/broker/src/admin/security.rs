@@ -6,8 +6,8 @@ use quorate_cluster_config::{
     ANONYMOUS, InvitationVerifier, LoginName, Name, PASSWORD, Verifier, limits::INVITATION_LIFETIME,
 };
 use quorate_metadata::{
-    ChangeUsers, Credential, Identity, Invitation, MetadataCommand, MetadataState, NoKafkaBatches, PeerSecurity,
-    Rights, UserChange, UserRow,
+    ChangeUsers, Credential, Identity, Invitation, LevelTooLow, MetadataCommand, MetadataState, PeerSecurity, Rights,
+    UserChange, UserRow,
 };
 use quorate_node_cluster::{JoinedNode, peer_keys::tls_migration::obstacles};
 use quorate_protocol::{
@@ -117,7 +117,7 @@ async fn invite_node(
 async fn until_supported(
     joined: &JoinedNode,
     deadline: Instant,
-    check: impl Fn(&MetadataState) -> Result<(), NoKafkaBatches>,
+    check: impl Fn(&MetadataState) -> Result<(), LevelTooLow>,
 ) -> Result<(), ApiError> {
     let mut applied = joined.metadata.applied_end();
     loop {

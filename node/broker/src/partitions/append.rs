@@ -115,7 +115,7 @@ fn find_leader(joined: &JoinedNode, partition: PartitionId) -> Result<Arc<Partit
 }
 
 fn check_leads(replica: &PartitionReplica, partition: PartitionId) -> Result<(), ApiError> {
-    let led = replica.check_leader().and_then(|()| match replica.raft().is_muted() {
+    let led = replica.check_leader().and_then(|()| match replica.raft().leads_without_quorum() {
         true => Err(ProposeError::NotLeader { leader: None }),
         false => Ok(()),
     });

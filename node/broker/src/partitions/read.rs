@@ -223,7 +223,7 @@ impl PartitionReader {
     /// newer leader may have more records.
     pub fn finish(&self, is_empty: bool) -> Result<(), ApiError> {
         self.check()?;
-        if is_empty && self.serve_from == ServeFrom::Leader && self.replica.raft().is_muted() {
+        if is_empty && self.serve_from == ServeFrom::Leader && self.replica.raft().leads_without_quorum() {
             return Err(errors::of_proposal(self.id, &ProposeError::NotLeader { leader: None }));
         }
         Ok(())

@@ -87,7 +87,7 @@ impl ClientListener {
         if !matches!(self, Self::Further(_)) {
             return;
         }
-        joined.meet_others().await;
+        joined.wait_for_peer_statuses().await;
         for node in nodes {
             if let Some(address) = self.address(joined, node) {
                 node.client_address = address;

@@ -258,7 +258,7 @@ pub async fn form<E: From<FormError>>(
 
 /// Asks another seed to accept this node's formation.
 async fn propose_to(cluster: &Arc<Cluster>, rpc: &RpcPool, node: NodeId, formation: &Formation) -> Result<(), String> {
-    if cluster.identity().is_some_and(Identity::is_formed_closed) {
+    if cluster.identity().is_some_and(Identity::was_formed_with_authentication) {
         let seed = formation.nodes.get(&node).ok_or("it is not a seed")?;
         let keys = &cluster.keyring().trusted().keys;
         return propose(cluster, seed, formation, keys).await.map_err(|error| error.to_string());

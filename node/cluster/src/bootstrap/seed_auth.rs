@@ -77,7 +77,7 @@ impl Cluster {
     /// longer grants access.
     pub(crate) fn is_forming_closed(&self) -> bool {
         self.secrets.forming().is_some()
-            && self.identity().is_none_or(|identity| identity.is_formed_closed())
+            && self.identity().is_none_or(|identity| identity.was_formed_with_authentication())
             && self.joined().is_none_or(|joined| joined.metadata.state().level() == 0)
     }
 

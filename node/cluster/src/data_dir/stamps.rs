@@ -120,8 +120,8 @@ impl StampError {
     #[must_use]
     pub fn is_full_disk(&self) -> bool {
         match self {
-            Self::Store(error) => error.shortage() == Some(Shortage::Room),
-            Self::Directory(DataDirError::Io { source, .. }) => Shortage::of(source) == Some(Shortage::Room),
+            Self::Store(error) => error.shortage() == Some(Shortage::DiskSpace),
+            Self::Directory(DataDirError::Io { source, .. }) => Shortage::of(source) == Some(Shortage::DiskSpace),
             Self::Directory(_) => false,
         }
     }

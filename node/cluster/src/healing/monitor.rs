@@ -111,7 +111,7 @@ fn evidence(joined: &JoinedNode, sample: &Sample, own: &Vitals, others: &BTreeMa
         format!("its disk hangs: a call to {} {} has not returned", operation.name, operation.path.display())
     });
     let has_found_no_room =
-        metadata.storage_full || joined.space.without_room() > 0 || shortage == Some(Shortage::Room);
+        metadata.storage_full || joined.space.without_room() > 0 || shortage == Some(Shortage::DiskSpace);
     let is_full = joined.space.is_low() || has_found_no_room;
     let cut =
         joined.detector.cut_off_from().map(|node| format!("it cannot reach node {node}, although other nodes can"));

@@ -75,7 +75,7 @@ impl JoinedNode {
 
     /// Waits until this node knows which other nodes are up, but at most until a few seconds after startup. Before
     /// that, it would report itself to clients as the only node.
-    pub async fn meet_others(&self) {
+    pub async fn wait_for_peer_statuses(&self) {
         while !self.peer_details.met.load(Acquire) {
             if self.has_met_others() || self.peer_details.created.elapsed() >= self.delays.extended(MET_WITHIN) {
                 self.peer_details.met.store(true, Release);

@@ -297,7 +297,7 @@ impl Replicas {
                     in_doubt: false,
                 };
                 self.set(replica, Slot::Refused(failure));
-                self.environment.space.postpone(replica, Shortage::Room);
+                self.environment.space.postpone(replica, Shortage::DiskSpace);
             }
         }
     }

@@ -215,7 +215,7 @@ async fn recover(joined: &Arc<JoinedNode>, records: &[ReplicaRecord], row: &Reco
             joined.replicas.refuse(row.to.replica, partition, reason);
             // The store may have saved the new replica's record before the disk filled up. In that case only the start
             // remains, which is retried.
-            joined.space.postpone(row.to.replica, Shortage::Room);
+            joined.space.postpone(row.to.replica, Shortage::DiskSpace);
             false
         }
     }

@@ -32,7 +32,9 @@ impl BootstrapSecrets {
                 (Ok(secret), None) => _ = self.forming.set(secret),
                 // The other seeds may not have accepted the formation yet, in which case this node must authenticate
                 // again.
-                (Ok(secret), Some(identity)) if identity.is_formed_closed() => _ = self.forming.set(secret),
+                (Ok(secret), Some(identity)) if identity.was_formed_with_authentication() => {
+                    _ = self.forming.set(secret)
+                }
                 (Err(error), None) => return Err(error),
                 (_, Some(Identity { origin: Origin::Formed(_), .. })) => tracing::warn!(
                     "cluster_secret_file only applies to a new cluster, and this node already belongs to one: run `quorate security status` to see how to require authentication"

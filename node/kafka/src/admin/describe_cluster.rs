@@ -30,7 +30,7 @@ pub(crate) async fn handle(
         let error_message = Some("all nodes are brokers; there are no separate controllers".to_owned());
         return DescribeClusterResponse { error_code: ErrorCode::UNSUPPORTED_ENDPOINT_TYPE, error_message, ..response };
     }
-    joined.meet_others().await;
+    joined.wait_for_peer_statuses().await;
     let state = joined.metadata.state();
     let (nodes, _) = cluster_view(session, joined, &state, []);
     // Nodes that are down correspond to fenced brokers.

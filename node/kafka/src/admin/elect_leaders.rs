@@ -46,7 +46,7 @@ pub(crate) async fn handle(
     };
     let found: Vec<_> = topics.iter().map(find).collect();
     let partitions: BTreeSet<PartitionId> = found.iter().flatten().flatten().copied().collect();
-    joined.meet_others().await;
+    joined.wait_for_peer_statuses().await;
     let results: BTreeMap<PartitionId, KafkaError> = match request.election_type {
         PREFERRED if !partitions.is_empty() => {
             let elections = placement::elect_preferred_leaders(joined, names.access(), &partitions, deadline).await;

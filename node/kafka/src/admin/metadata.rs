@@ -50,7 +50,7 @@ async fn handle(
     claim: Claim,
 ) -> Result<(MetadataResponse, Claim), MemoryTimeout> {
     let names = &session.names;
-    joined.meet_others().await;
+    joined.wait_for_peer_statuses().await;
     // In version 0, an empty list requests all topics.
     let requested = request.topics.filter(|topics| version > 0 || !topics.is_empty());
     let requested = requested.map(|requested| distinct(requested, |topic| (topic.name.clone(), topic.topic_id)));

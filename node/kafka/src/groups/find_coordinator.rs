@@ -95,7 +95,7 @@ fn index(session: &Session, joined: &JoinedNode, kind: i8, key: &str) -> Result<
 }
 
 async fn of_groups(session: &Session, joined: &Arc<JoinedNode>) -> Result<Coordinators, KafkaError> {
-    joined.meet_others().await;
+    joined.wait_for_peer_statuses().await;
     joined.metadata.state().kafka_batches().map_err(groups::not_upgraded)?;
     let topic = coordinators::topic(joined, default_deadline()).await.map_err(groups::unavailable)?;
     Ok(leaders(session, joined, topic))
@@ -106,7 +106,7 @@ async fn of_transactions(
     joined: &Arc<JoinedNode>,
     wanted: &[PartitionIndex],
 ) -> Result<Coordinators, KafkaError> {
-    joined.meet_others().await;
+    joined.wait_for_peer_statuses().await;
     let topic = transactions::topic(joined, default_deadline()).await;
     // Clients do not retry this request after `NOT_COORDINATOR`.
     let topic = topic.map_err(|error| KafkaError::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, error.message))?;

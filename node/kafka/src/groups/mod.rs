@@ -21,7 +21,7 @@ use std::sync::Arc;
 use quorate_cluster_config::{Name, PartitionId, PartitionIndex, limits::REBALANCE_TIMEOUT_BOUNDS};
 use quorate_coordinator::{KafkaAnswer, KafkaRefusal, KafkaRequest, Requester};
 use quorate_kafka_protocol::{ApiKey, ErrorCode};
-use quorate_metadata::{AuditOutcome, NoKafkaBatches};
+use quorate_metadata::{AuditOutcome, LevelTooLow};
 use quorate_node_broker::{
     access::{self, GroupChange, PendingAudit},
     coordinators,
@@ -157,7 +157,7 @@ pub(super) fn not_upgraded(error: impl std::fmt::Display) -> KafkaError {
 }
 
 /// Returns the error for input that older builds reject with `code`. It is retriable if the level is about to be raised.
-pub(super) fn below_level(code: ErrorCode, not_yet: &NoKafkaBatches) -> KafkaError {
+pub(super) fn below_level(code: ErrorCode, not_yet: &LevelTooLow) -> KafkaError {
     if not_yet.older.is_empty() { not_upgraded(not_yet) } else { KafkaError::new(code, not_yet.to_string()) }
 }
 
