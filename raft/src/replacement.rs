@@ -240,12 +240,26 @@ impl RaftReplica {
     /// # Errors
     /// See [`StepError`]. After any of them the step may be asked for again.
     pub async fn take_step(&self, step: ReplacementStep, replacement: Replacement) -> Result<StepProgress, StepError> {
+        self.take_step_preferring(step, replacement, || None).await
+    }
+
+    /// As [`take_step`](Self::take_step). If the step removes this leader, `successor` names the voter that should lead
+    /// next. Otherwise Raft chooses one without knowing which replicas are damaged or unfit.
+    ///
+    /// # Errors
+    /// As [`take_step`](Self::take_step).
+    pub async fn take_step_preferring(
+        &self,
+        step: ReplacementStep,
+        replacement: Replacement,
+        successor: impl FnOnce() -> Option<ReplicaId>,
+    ) -> Result<StepProgress, StepError> {
         let taking = async {
             self.complete_joint().await?;
             match step {
                 ReplacementStep::Add => self.step_add(replacement).await,
                 ReplacementStep::CatchUp => self.step_catch_up(replacement).await,
-                ReplacementStep::Switch => self.step_switch(replacement).await,
+                ReplacementStep::Switch => self.step_switch(replacement, successor).await,
                 ReplacementStep::TakeBack => self.step_take_back(replacement).await,
             }
         };
@@ -341,7 +355,11 @@ impl RaftReplica {
         Ok(view.progress_of(replica))
     }
 
-    async fn step_switch(&self, replacement: Replacement) -> Result<StepProgress, StepError> {
+    async fn step_switch(
+        &self,
+        replacement: Replacement,
+        successor: impl FnOnce() -> Option<ReplicaId>,
+    ) -> Result<StepProgress, StepError> {
         let view = self.committed_view().await?;
         let mut voters: BTreeSet<ReplicaId> = view.members.voters.keys().copied().collect();
         let now = voters.clone();
@@ -371,8 +389,14 @@ impl RaftReplica {
             return Ok(StepProgress::Waiting { matched: 0, end: view.end });
         }
         // A leader that is to be removed hands over first, which is faster than an election. A lone voter cannot.
-        if replacement.drop == Some(self.id()) && now.len() > 1 && self.hand_over().await {
-            return Err(StepError::NotLeader { leader: None });
+        if replacement.drop == Some(self.id()) && now.len() > 1 {
+            let has_preferred_taken_over = match successor() {
+                Some(to) => self.hand_over_if_it_keeps_up(to).await,
+                None => false,
+            };
+            if has_preferred_taken_over || self.hand_over().await {
+                return Err(StepError::NotLeader { leader: None });
+            }
         }
         self.change(&view, ChangeMembers::ReplaceAllVoters(voters)).await
     }

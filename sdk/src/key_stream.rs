@@ -207,8 +207,7 @@ impl KeyStream {
         if let Ok(_permit) = self.client.router().key_waits.try_acquire() {
             return read(wait).await;
         }
-        // Not zero, which would fail if an open transaction holds records back.
-        let page = read(Duration::from_nanos(1)).await?;
+        let page = read(KeyRequest::POLL_WAIT).await?;
         if page.is_complete && page.raw.batches.is_empty() {
             tokio::time::sleep(wait.min(POLL_INTERVAL)).await;
         }

@@ -43,7 +43,7 @@ pub use consumer::{
     Unreadable,
 };
 pub use error::Error;
-pub use group::{CommitMode, GroupConsumer, GroupConsumerBuilder, Lag, RebalanceEvent};
+pub use group::{CommitMode, GroupConsumer, GroupConsumerBuilder, Lag, RebalanceEvent, SkipCause, SkippedRecords};
 pub use key_stream::{KeyBatches, KeyFollower, KeyHistory, KeyStream};
 pub use login::Login;
 pub use place::Place;

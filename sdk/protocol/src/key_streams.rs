@@ -28,6 +28,12 @@ pub struct KeyRequest {
     pub max_wait: Duration,
 }
 
+impl KeyRequest {
+    /// The `max_wait` of a reader that follows a key, but must not wait now. With zero, the request would be a read of
+    /// all acknowledged records, which fails if an open transaction holds some back.
+    pub const POLL_WAIT: Duration = Duration::from_nanos(1);
+}
+
 /// Records of one key. They end before its first record in an open transaction. If committed records of the key follow that, a
 /// request without `max_wait` gets an incomplete response, or waits for the transaction until its deadline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -11,6 +11,7 @@ mod handle;
 mod lag;
 mod membership;
 mod rebalance;
+mod skipped;
 
 pub use builder::GroupConsumerBuilder;
 pub use commit::CommitMode;
@@ -18,3 +19,4 @@ pub(crate) use coordinator::unexpected;
 pub use handle::GroupConsumer;
 pub use lag::Lag;
 pub use rebalance::RebalanceEvent;
+pub use skipped::{SkipCause, SkippedRecords};

@@ -57,6 +57,7 @@ pub struct Producer {
 struct Handle {
     shared: Arc<Shared>,
     default_partition: Option<PartitionIndex>,
+    topic_options: TopicOptions,
     partitions: Arc<Partitions>,
     /// The task that follows added partitions. It ends with the handle.
     _following: JoinSet<()>,
@@ -143,6 +144,7 @@ impl Producer {
         let handle = Handle {
             shared: Arc::new(shared),
             default_partition,
+            topic_options: options.clone(),
             partitions,
             _following: following,
             closed: AtomicBool::new(false),
@@ -283,6 +285,12 @@ impl Producer {
             size_max if size > size_max => Err(ProduceError::RecordTooLarge { size, size_max }),
             _ => Ok(size),
         }
+    }
+
+    /// Returns the options that the topic had when this producer was built.
+    #[must_use]
+    pub fn topic_options(&self) -> &TopicOptions {
+        &self.handle.topic_options
     }
 
     /// Returns the size of the largest record that this producer sends, in bytes as encoded. It is 1 MiB unless the topic

@@ -222,12 +222,10 @@ pub(crate) async fn run(context: &Context, mut args: ProduceArgs) -> Result<(), 
     }
     let client = context.connect().await?;
     let producer = build(context, &client, &args).await?;
-    let options = async { client.topic_options(&client.topic(&args.topic.topic).await?).await };
-    let options = context.within("fetching the topic", options).await?;
     let began = Instant::now();
     let began_at = SystemTime::now();
     let (sender, mut acknowledged) = tracker::start();
-    let mut records = Records::new(input, &args, &options, producer.record_bytes_max());
+    let mut records = Records::new(input, &args, producer.topic_options(), producer.record_bytes_max());
     let meter = Meter::start(context.format, acknowledged.progress());
     let mut is_interrupted = false;
     let fed = tokio::select! {

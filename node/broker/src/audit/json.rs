@@ -1,9 +1,9 @@
 //! The format of an audit record in the topic: one JSON object. All fields are always present, and their names are
 //! stable.
 
+use quorate_cluster_config::moment;
 use quorate_metadata::{AuditOutcome, AuditRecord, Identity};
 use serde::Serialize;
-use time::OffsetDateTime;
 
 #[derive(Debug, Serialize)]
 struct JsonRecord<'a> {
@@ -30,7 +30,7 @@ pub(super) fn json(record: &AuditRecord) -> Result<Vec<u8>, serde_json::Error> {
     };
     serde_json::to_vec(&JsonRecord {
         id: format!("{:032x}", record.id),
-        time: time(record.at_ms),
+        time: moment::format(record.at_ms),
         node: record.node.0,
         address: Some(record.address.as_str()).filter(|address| !address.is_empty()),
         user,
@@ -45,19 +45,6 @@ pub(super) fn json(record: &AuditRecord) -> Result<Vec<u8>, serde_json::Error> {
         detail: &record.detail,
         count: record.count,
     })
-}
-
-/// Formats a time as RFC 3339, in UTC.
-fn time(at_ms: i64) -> String {
-    let at = OffsetDateTime::from_unix_timestamp_nanos(i128::from(at_ms) * 1_000_000);
-    let at = at.unwrap_or(OffsetDateTime::UNIX_EPOCH);
-    let date = at.date();
-    let time = at.time();
-    let (hour, minute, second, millisecond) = time.as_hms_milli();
-    let year = date.year();
-    let month = u8::from(date.month());
-    let day = date.day();
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{millisecond:03}Z")
 }
 
 #[cfg(test)]

@@ -6,11 +6,12 @@
 use std::{
     collections::HashMap,
     hash::{BuildHasher, RandomState},
-    net::{IpAddr, Ipv6Addr},
+    net::IpAddr,
     sync::OnceLock,
     time::{Duration, Instant},
 };
 
+use quorate_node_cluster::budget::Origin;
 use quorate_protocol::scram::ScramError;
 
 /// The number of failures without a delay: users mistype, and the SDK tries each secret twice.
@@ -26,7 +27,7 @@ const ENTRIES_MAX: usize = 10_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct ThrottleKey {
     name: u64,
-    from: IpAddr,
+    from: Origin,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -45,12 +46,7 @@ impl ThrottleKey {
     pub(super) fn new(name: &str, from: IpAddr) -> Self {
         /// Randomly seeded, so that an attacker cannot find two names that share a delay.
         static HASHER: OnceLock<RandomState> = OnceLock::new();
-        let from = match from.to_canonical() {
-            // One machine usually has a whole /64.
-            IpAddr::V6(address) => IpAddr::V6(Ipv6Addr::from_bits(address.to_bits() >> 64 << 64)),
-            from => from,
-        };
-        Self { name: HASHER.get_or_init(RandomState::new).hash_one(name), from }
+        Self { name: HASHER.get_or_init(RandomState::new).hash_one(name), from: from.into() }
     }
 }
 

@@ -163,15 +163,9 @@ pub(crate) async fn take_step(joined: &JoinedNode, request: &StepRequest) -> Res
     if row.step == MoveStep::Adding && row.add.is_some() && replica.raft().status().damage.is_some() {
         return Err(PeerFailure::Refused("the log of the leader is damaged".to_owned()));
     }
-    // Raft would choose a successor without knowing which replicas are damaged or unfit.
-    if row.step == MoveStep::Switching
-        && row.drop.is_some_and(|drop| drop.replica == replica.raft().id())
-        && let Some(to) = joined.successor(replica.raft())
-        && replica.raft().hand_over_if_it_keeps_up(to).await
-    {
-        return Err(PeerFailure::NotPartitionLeader(None));
-    }
-    replica.raft().take_step(row.step.into(), row.into()).await.map_err(|error| match error {
+    let raft = replica.raft();
+    let taken = raft.take_step_preferring(row.step.into(), row.into(), || joined.successor(raft)).await;
+    taken.map_err(|error| match error {
         StepError::NotLeader { leader } => PeerFailure::NotPartitionLeader(leader),
         other => PeerFailure::Unknown(other.to_string()),
     })
