@@ -27,7 +27,8 @@ type Download<T> = Shared<oneshot::Receiver<Result<T, (ArchiveError, Instant)>>>
 struct Entry<T> {
     download: Download<T>,
     bytes: u64,
-    /// It is not evicted earlier, so that more readers than the cache has space for do not waste each other's downloads.
+    /// It is not evicted earlier, so that more readers than the cache has space for do not waste each other's
+    /// downloads.
     needed_until: Instant,
 }
 

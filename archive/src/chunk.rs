@@ -4,7 +4,8 @@
 //! chunk   the sealed header   a checkpoint, if any   blocks of entries
 //! ```
 //!
-//! The header has the hashes of the other parts and of the previous header, so its own hash vouches for all earlier entries.
+//! The header has the hashes of the other parts and of the previous header, so its own hash vouches for all earlier
+//! entries.
 
 use std::sync::Arc;
 
@@ -173,7 +174,8 @@ impl StoredChunk {
         format!("{}/{}", self.place.archive.url(), self.path())
     }
 
-    /// Downloads the whole chunk. It must have the `expected` hash and follow the chunk with the hash `after`, if given.
+    /// Downloads the whole chunk. It must have the `expected` hash and follow the chunk with the hash `after`, if
+    /// given.
     ///
     /// # Errors
     /// If it cannot be read, or is not that chunk.

@@ -19,8 +19,8 @@ impl Archive {
         Ok(horizons.iter().filter_map(|name| numbers_of(name)).map(|[round]| round).max().unwrap_or(0))
     }
 
-    /// Lists the points of some rounds, oldest first. A deposed metadata leader may have written a point that the next one
-    /// does not continue: it is left out.
+    /// Lists the points of some rounds, oldest first. A deposed metadata leader may have written a point that the next
+    /// one does not continue: it is left out.
     ///
     /// # Errors
     /// If the store fails.

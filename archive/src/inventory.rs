@@ -1,4 +1,5 @@
-//! The objects that a point needs, compared with those in the store. Restores and the checks of a running cluster share this.
+//! The objects that a point needs, compared with those in the store. Restores and the checks of a running cluster share
+//! this.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -73,7 +74,8 @@ impl Needs {
 pub type Inventory = BTreeMap<PartitionId, Needs>;
 
 impl Archives {
-    /// Checks the objects that a point needs for the `wanted` topics. `scrub` has the turn and the suspects of an [`Archive::scrub`].
+    /// Checks the objects that a point needs for the `wanted` topics. `scrub` has the turn and the suspects of an
+    /// [`Archive::scrub`].
     ///
     /// # Errors
     /// If one is missing or damaged, or the store fails.

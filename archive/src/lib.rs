@@ -1,5 +1,5 @@
-//! The archive of a cluster: immutable objects from which the cluster or one topic is restored, and from which tiered topics
-//! read their old records.
+//! The archive of a cluster: immutable objects from which the cluster or one topic is restored, and from which tiered
+//! topics read their old records.
 //!
 //! This crate defines the objects, and how they are found, read, verified and deleted. Checkpoints, the catalog and the
 //! offsets of groups are opaque bytes here. `docs/internals/archive.md` explains the design; the node's part is in

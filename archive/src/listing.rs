@@ -118,7 +118,8 @@ impl Archives {
         follow(&places, last.name, None, track.first_needed()).await
     }
 
-    /// Returns the chunks that a chain needs from its origins, and the number of the first ones that its owner has a copy of.
+    /// Returns the chunks that a chain needs from its origins, and the number of the first ones that its owner has a
+    /// copy of.
     ///
     /// # Errors
     /// If a store fails, or a chunk is missing.

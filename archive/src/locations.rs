@@ -63,7 +63,8 @@ impl Archives {
     /// [`ArchiveError::NotFound`] if neither has it, or the error of one that cannot be read.
     pub async fn find(&self, cluster: ClusterId) -> Result<Archive, ArchiveError> {
         let mut why = ArchiveError::NotFound(format!(
-            "cannot find the archive of cluster {cluster}; set archive.restore_from to it on all nodes, and restart them"
+            "cannot find the archive of cluster {cluster}; set archive.restore_from to it on all nodes, and restart \
+             them"
         ));
         for archive in [self.source(cluster), self.own(cluster)].into_iter().flatten() {
             match archive.newest(|_| true, |_| true).await {

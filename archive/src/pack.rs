@@ -39,8 +39,8 @@ impl Track {
         chunk.previous == 0 || chunk.has_checkpoint && self.start_max.allows(chunk.index, chunk.offset)
     }
 
-    /// Returns a test for the first chunk that a restore needs, which must be given the chunks from the last one backward.
-    /// Before the checkpoint with which a tiered partition begins, only retained records count.
+    /// Returns a test for the first chunk that a restore needs, which must be given the chunks from the last one
+    /// backward. Before the checkpoint with which a tiered partition begins, only retained records count.
     pub(crate) fn first_needed(&self) -> impl FnMut(ChunkName) -> bool {
         let mut has_checkpoint = false;
         move |chunk| {

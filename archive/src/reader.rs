@@ -15,9 +15,11 @@ use crate::{
     listing::follow,
 };
 
-/// The number of blocks that are downloaded ahead of a reader. It is lower while the reader is throttled, because they arrive at once.
+/// The number of blocks that are downloaded ahead of a reader. It is lower while the reader is throttled, because they
+/// arrive at once.
 const BLOCKS_AHEAD: usize = 40;
-/// The number of requests among which those blocks are divided. A store charges for each request, and spends CPU time on it.
+/// The number of requests among which those blocks are divided. A store charges for each request, and spends CPU time
+/// on it.
 const REQUESTS_AHEAD: usize = 8;
 /// The time that a reader has to use a block.
 const BLOCK_NEEDED_FOR: Duration = Duration::from_secs(2);
@@ -179,8 +181,8 @@ impl Reader {
         self.archives.caches.blocks.get(block.key(), block.bytes(), || block.fetch()).await
     }
 
-    /// Reads entries from `start` on, at most `bytes_max` bytes beyond the first. It waits only for the first block, and downloads
-    /// as many later ones as the `budget` allows, or none if `bytes_max` is 0.
+    /// Reads entries from `start` on, at most `bytes_max` bytes beyond the first. It waits only for the first block,
+    /// and downloads as many later ones as the `budget` allows, or none if `bytes_max` is 0.
     ///
     /// # Errors
     /// If that block cannot be read.
@@ -242,8 +244,8 @@ impl Reader {
         Ok(read)
     }
 
-    /// Begins one download for the first blocks, as far as they are in one chunk and are not cached. Returns false if the cache
-    /// has no space for them.
+    /// Begins one download for the first blocks, as far as they are in one chunk and are not cached. Returns false if
+    /// the cache has no space for them.
     fn download(&self, blocks: &[StoredBlock]) -> bool {
         let cache = &self.archives.caches.blocks;
         let is_wanted = |block: &&StoredBlock| block.0.name == blocks[0].0.name && !cache.contains(block.key());

@@ -38,8 +38,8 @@ const PROBES: &str = "probes";
 
 /// A directory or a bucket. Names are separated by slashes, and begin with the id of a cluster.
 ///
-/// An error of the kind [`PermissionDenied`](io::ErrorKind::PermissionDenied) stands for wrong credentials, too. Those of
-/// the kinds `ResourceBusy`, `TimedOut`, `ConnectionReset` and `ConnectionRefused` are retried.
+/// An error of the kind [`PermissionDenied`](io::ErrorKind::PermissionDenied) stands for wrong credentials, too. Those
+/// of the kinds `ResourceBusy`, `TimedOut`, `ConnectionReset` and `ConnectionRefused` are retried.
 pub trait Store: Debug + Send + Sync {
     /// Writes an object durably and atomically.
     fn put(&self, name: String, data: Bytes) -> BoxFuture<'_, io::Result<()>>;
@@ -52,8 +52,8 @@ pub trait Store: Debug + Send + Sync {
     /// Reads an object or a part of it, if it exists. The result is shorter if the object is.
     fn get(&self, name: String, range: Option<Range<u64>>) -> BoxFuture<'_, io::Result<Option<Bytes>>>;
 
-    /// Returns the last components of the objects and directories in a directory, in any order. It may leave out those up to
-    /// `after`.
+    /// Returns the last components of the objects and directories in a directory, in any order. It may leave out those
+    /// up to `after`.
     fn list(&self, directory: String, after: String) -> BoxFuture<'_, io::Result<Vec<String>>>;
 
     /// As [`list`](Self::list), but returns one page, and the token of the next. Later pages have greater names.
@@ -359,8 +359,8 @@ impl Archive {
         ArchiveError::Damaged(format!("{}/{name}", self.url()), why)
     }
 
-    /// Converts the error of a decoder. A newer format is not damage: a backup would continue without that object, and a
-    /// sweep would then delete it.
+    /// Converts the error of a decoder. A newer format is not damage: a backup would continue without that object, and
+    /// a sweep would then delete it.
     pub(crate) fn unreadable(&self, name: &str, why: &'static str) -> ArchiveError {
         match why {
             quorate_archive_format::UNSUPPORTED => ArchiveError::Unsupported(format!("{}/{name}", self.url())),

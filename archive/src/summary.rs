@@ -88,8 +88,8 @@ impl Archive {
         if_intact(self.compute(&path_of(name), move || Ok(unseal(&bytes, None)?.0)).await)
     }
 
-    /// Returns the topics of the kept points, in the order of their creation. With `summarize_to`, it ends with that round,
-    /// and writes the summaries that are missing.
+    /// Returns the topics of the kept points, in the order of their creation. With `summarize_to`, it ends with that
+    /// round, and writes the summaries that are missing.
     ///
     /// # Errors
     /// If the store fails. Damaged points are skipped.
@@ -141,7 +141,8 @@ impl Archive {
         Ok(())
     }
 
-    /// Returns the [`lifetimes`](Self::lifetimes) of one name. In an archive without summaries, it may omit all but the last.
+    /// Returns the [`lifetimes`](Self::lifetimes) of one name. In an archive without summaries, it may omit all but the
+    /// last.
     ///
     /// # Errors
     /// If the store fails.

@@ -22,8 +22,8 @@ use crate::{
 const DELETED_AT_ONCE: usize = 8;
 
 impl Archive {
-    /// Makes the newest whole point that `is_expired` the horizon, and returns it. `last_round` is that of the caller's newest
-    /// point, because a later one may never be continued.
+    /// Makes the newest whole point that `is_expired` the horizon, and returns it. `last_round` is that of the caller's
+    /// newest point, because a later one may never be continued.
     ///
     /// # Errors
     /// If that point cannot be read.
@@ -41,8 +41,9 @@ impl Archive {
         Ok(Some(horizon))
     }
 
-    /// Deletes what neither the horizon nor a later point needs, and returns the number of these objects. `is_deleted` says
-    /// whether a topic was deleted before the horizon, and `is_spared` whether a partition keeps all chunks despite its track.
+    /// Deletes what neither the horizon nor a later point needs, and returns the number of these objects. `is_deleted`
+    /// says whether a topic was deleted before the horizon, and `is_spared` whether a partition keeps all chunks
+    /// despite its track.
     ///
     /// # Errors
     /// If the store fails, or a chunk that the horizon needs is missing. The sweep can be repeated.

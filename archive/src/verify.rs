@@ -112,7 +112,10 @@ impl Archive {
         if let Some((partition, _)) =
             partitions.iter().find(|(_, known)| known.inherited.is_some() && !known.is_deleted)
         {
-            report.problems.push(format!("the old records of partition {partition} are still in the archive from which it was restored; keep that archive until they are copied"));
+            report.problems.push(format!(
+                "the old records of partition {partition} are still in the archive from which \
+                 it was restored; keep that archive until they are copied"
+            ));
         }
         if kept.is_empty() {
             report.problems.push(format!("{} has no point", self.url()));

@@ -21,7 +21,8 @@ pub enum Violation {
     },
     /// A stream line is not `PARTITION OFFSET VALUE`.
     #[error(
-        "record {record} of the stream is not \"PARTITION OFFSET VALUE\": {found:?}; consume with --format '%p %o %v\\n'"
+        "record {record} of the stream is not \"PARTITION OFFSET VALUE\": {found:?}; consume with --format '%p %o \
+         %v\\n'"
     )]
     Malformed {
         /// The record, from 1.

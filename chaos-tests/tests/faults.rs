@@ -1,5 +1,5 @@
-//! The chaos runs that need real processes: those with librdkafka, with the kernel's network and with RocksDB. All kinds
-//! of faults are covered by `make simulate`.
+//! The chaos runs that need real processes: those with librdkafka, with the kernel's network and with RocksDB. All
+//! kinds of faults are covered by `make simulate`.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

@@ -367,6 +367,23 @@ fn the_kafka_layer_logs_to_its_documented_target() {
     assert!(calls > 0);
 }
 
+/// rustfmt does not wrap comments. Tables and code blocks cannot be wrapped.
+#[test]
+fn comments_are_no_wider_than_the_code() {
+    let mut found = Vec::new();
+    for (path, text) in sources().into_iter().filter(|(path, _)| !path.starts_with(root().join("sdk/released"))) {
+        let mut is_code = false;
+        for (index, line) in text.lines().enumerate().filter(|(_, line)| line.trim_start().starts_with("//")) {
+            let comment = line.trim_start_matches([' ', '/', '!']);
+            is_code ^= comment.starts_with("```");
+            if line.chars().count() > 120 && !is_code && !comment.starts_with('|') {
+                found.push(format!("{}:{}", path.display(), index + 1));
+            }
+        }
+    }
+    assert!(found.is_empty(), "wrap these comments at 120 columns: {found:#?}");
+}
+
 #[test]
 fn no_statement_binds_a_tuple_that_it_builds() {
     let mut found = Vec::new();

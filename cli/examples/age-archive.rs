@@ -1,4 +1,5 @@
-//! Ages the archive of a cluster for `make bench-archive`: appends to all partitions of a topic, requests a point, and repeats.
+//! Ages the archive of a cluster for `make bench-archive`: appends to all partitions of a topic, requests a point, and
+//! repeats.
 //!
 //! Full points and summaries follow the number of points, so the objects are those of one point per interval.
 

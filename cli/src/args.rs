@@ -26,7 +26,8 @@ pub(crate) struct GlobalArgs {
     #[arg(hide_possible_values = true, value_name = "table|json")]
     pub(crate) output: Format,
 
-    /// Maximum time to wait for the cluster [default: 10s; local start and restart, bench: 60s; topic compact --wait: 1h]
+    /// Maximum time to wait for the cluster [default: 10s; local start and restart, bench: 60s; topic compact --wait:
+    /// 1h]
     #[arg(long, global = true, value_name = "DURATION", value_parser = timeout, help_heading = "Global options")]
     pub(crate) timeout: Option<Duration>,
 }

@@ -81,8 +81,9 @@ fn waits_for(tasks: &Tasks) -> Option<String> {
     let nodes: Vec<String> = tasks.awaited.iter().map(ToString::to_string).collect();
     (tasks.moves.is_empty() && !nodes.is_empty()).then(|| {
         format!(
-            "waiting for node {}: the rebalance resumes once it can store records; start it, or free its disk space; only if it is permanently lost, run \
-             `quorate node remove N --dead`, after which it cannot rejoin with its data",
+            "waiting for node {}: the rebalance resumes once it can store records; start it, or free its disk space; \
+             only if it is permanently lost, run `quorate node remove N --dead`, after which it cannot rejoin with its \
+             data",
             nodes.join(", ")
         )
     })

@@ -11,11 +11,11 @@ use quorate_views::{Match, NamedFields, RecordFilter, RecordLayout};
 use crate::error::{Failure, note, warn};
 use crate::output::count;
 
-pub(crate) const HELP: &str = "\
---where compares key, header.NAME, timestamp_ms, value, or a part of a JSON value such as value.user.name, value.items[0] or \
-value.\"a.b\", with =, !=, <, <=, > or >=. Numbers are compared exactly, and quoted operands as text. =~ and !~ search the \
-field for a regular expression. A missing field never matches, not even != or !~. Values that are not JSON, and fields that no \
-record has, are reported on stderr. --grep also finds text that JSON has escaped, and '(?i)text' ignores case.";
+pub(crate) const HELP: &str = "--where compares key, header.NAME, timestamp_ms, value, or a part of a JSON value such \
+     as value.user.name, value.items[0] or value.\"a.b\", with =, !=, <, <=, > or >=. Numbers are compared exactly, \
+     and quoted operands as text. =~ and !~ search the field for a regular expression. A missing field never matches, \
+     not even != or !~. Values that are not JSON, and fields that no record has, are reported on stderr. --grep also \
+     finds text that JSON has escaped, and '(?i)text' ignores case.";
 
 /// The bytes after which the clock is read.
 const CHECK_BYTES: usize = 64 << 10;

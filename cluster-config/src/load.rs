@@ -63,8 +63,8 @@ impl NodeConfig {
         Self::layers(sources)?.into_loaded(None)
     }
 
-    /// Like [`load_extended`](Self::load_extended), but the defaults of threads, caches, budgets and rates follow the resources of
-    /// the machine.
+    /// Like [`load_extended`](Self::load_extended), but the defaults of threads, caches, budgets and rates follow the
+    /// resources of the machine.
     ///
     /// # Errors
     ///

@@ -78,9 +78,9 @@ pub struct NodeConfig {
     /// `GET /metrics` (Prometheus), `/livez` and `/readyz`. Default `127.0.0.1:7301`; `off` disables HTTP.
     #[serde(default = "http_listen_default", with = "listener")]
     pub http_listen: Option<Address>,
-    /// The time that an HTTP connection may wait for its next request. Set it higher than the idle timeout of a proxy or
-    /// load balancer, which could otherwise send a request while the node closes the connection. Default 75 s, bounds
-    /// 1 s to 2 h.
+    /// The time that an HTTP connection may wait for its next request. Set it higher than the idle timeout of a proxy
+    /// or load balancer, which could otherwise send a request while the node closes the connection. Default 75 s,
+    /// bounds 1 s to 2 h.
     #[serde(default = "http_idle_timeout_default", with = "duration")]
     pub http_idle_timeout: Duration,
     /// The peer addresses of the nodes that form the cluster. Use the same list on each of them. A node that is not in

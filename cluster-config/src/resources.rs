@@ -6,7 +6,8 @@ use crate::{NodeConfig, limits};
 
 /// The defaults of [`NodeConfig::new`] suit this many cores. They are multiplied for each multiple of it.
 const BASE_CORES: u64 = 2;
-/// The memory that each such multiple needs. The budgets then take about a tenth of it, and leave the rest to the page cache.
+/// The memory that each such multiple needs. The budgets then take about a tenth of it, and leave the rest to the page
+/// cache.
 const BASE_MEMORY_BYTES: u64 = 4 << 30;
 const FACTOR_MAX: u64 = 16;
 /// With less memory than this, the budgets are halved, and with less than half of it, quartered.

@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::PartitionIndex;
 
-/// The restores and unsafe recoveries through which a topic has passed. Each begins a history with a new ID; that of the
-/// first history is 0.
+/// The restores and unsafe recoveries through which a topic has passed. Each begins a history with a new ID; that of
+/// the first history is 0.
 ///
-/// Store the [`id`](Self::id) together with an offset, and check with [`contains`](Self::contains) that the offset still
-/// means the same.
+/// Store the [`id`](Self::id) together with an offset, and check with [`contains`](Self::contains) that the offset
+/// still means the same.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Timeline {
     /// Oldest first.

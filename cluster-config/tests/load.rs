@@ -227,7 +227,8 @@ standby = false
 fn a_flag_goes_over_a_variable_over_the_file_over_the_default() {
     let path = file(
         "precedence",
-        "data_dir = '/file'\nseeds = ['file:1', 'file:2', 'file:3']\n[log]\nwriter_threads = 3\ntail_cache_bytes = '8MiB'\n",
+        "data_dir = '/file'\nseeds = ['file:1', 'file:2', 'file:3']\n[log]\nwriter_threads = 3\ntail_cache_bytes = \
+         '8MiB'\n",
     );
     let loaded = NodeConfig::load(&Sources {
         file: Some(path.clone()),

@@ -19,8 +19,8 @@ const WAIT_MAX: Duration = Duration::from_secs(5);
 const SHORT_WAIT_MAX: Duration = Duration::from_millis(20);
 /// The number of uploads that may exceed the budget. With one, a slow user could block the large uploads of all others.
 const UPLOAD_OVERDRAFTS: usize = 2;
-/// The number of concurrent appends of the requests that span several partitions, and the most of one request. More would
-/// time out in the queues of the clients.
+/// The number of concurrent appends of the requests that span several partitions, and the most of one request. More
+/// would time out in the queues of the clients.
 const SPREAD_APPENDS_MAX: u64 = 512;
 pub(crate) const APPENDS_PER_REQUEST_MAX: usize = 256;
 /// The maximum time that such a request waits for its turn.
@@ -28,7 +28,8 @@ const APPENDS_WAIT_MAX: Duration = Duration::from_secs(30);
 /// The maximum number of threads that decompress and encode records.
 const DECODERS_MAX: usize = 2;
 
-/// The memory of all requests. Readers may use half of it. The rest stays available to writers, however slow the readers are.
+/// The memory of all requests. Readers may use half of it. The rest stays available to writers, however slow the
+/// readers are.
 #[derive(Debug)]
 pub(crate) struct Memory {
     whole: Pool,
@@ -116,8 +117,8 @@ impl ByteBudget {
         timeout(self.wait_max, self.bytes.claim(bytes)).await.map_err(|_| exhausted())
     }
 
-    /// Waits for the permit to exceed the budget. Without it, uploads that hold memory and need more would deadlock, and
-    /// a large upload would wait for the slow readers of the same user.
+    /// Waits for the permit to exceed the budget. Without it, uploads that hold memory and need more would deadlock,
+    /// and a large upload would wait for the slow readers of the same user.
     pub(crate) async fn overdraft(&self) -> Claim {
         self.overdrafts.claim(1).await
     }
@@ -125,8 +126,8 @@ impl ByteBudget {
 
 /// The readers' half of the budget, for one user or address.
 ///
-/// A read that needs more than one user may have of it, because of one huge record or window, gets the overdraft instead. Only
-/// one read has it at a time.
+/// A read that needs more than one user may have of it, because of one huge record or window, gets the overdraft
+/// instead. Only one read has it at a time.
 #[derive(Clone, Debug)]
 pub(crate) struct ReadersBudget {
     whole: ByteBudget,
@@ -233,6 +234,7 @@ impl ReadersClaim {
 /// Returns the error for a request that gets no memory.
 pub(crate) fn exhausted() -> Problem {
     Problem::overloaded(
-        "the HTTP memory budget is exhausted: retry, send fewer concurrent requests, or raise limits.http_bytes_in_flight",
+        "the HTTP memory budget is exhausted: retry, send fewer concurrent requests, or raise \
+         limits.http_bytes_in_flight",
     )
 }

@@ -82,7 +82,8 @@ async fn log_in(shared: &Shared, visitor: &Visitor, header: &axum::http::HeaderV
     }
     let (name, secret) = credentials(header).ok_or_else(|| {
         Problem::not_logged_in(
-            "the Authorization header has no valid credentials: send Basic, as curl --user NAME:SECRET does, or Bearer NAME:SECRET",
+            "the Authorization header has no valid credentials: send Basic, as curl --user NAME:SECRET does, or Bearer \
+             NAME:SECRET",
         )
     })?;
     shared.host.log_in(visitor, &name, &secret).await.map_err(|refused| match refused {

@@ -17,8 +17,8 @@ use crate::problem::Problem;
 /// Smaller responses are not worth compressing.
 const SIZE_MIN: u64 = 1 << 10;
 
-/// Normalizes `Content-Encoding` for the decoder, which knows only one spelling of each name, and rejects an unsupported
-/// encoding with a regular problem document.
+/// Normalizes `Content-Encoding` for the decoder, which knows only one spelling of each name, and rejects an
+/// unsupported encoding with a regular problem document.
 pub(crate) async fn check(mut request: Request) -> Result<Request, impl IntoResponse> {
     let encoding = match encoding(request.headers()) {
         Ok(encoding) => encoding,
@@ -45,13 +45,15 @@ fn encoding(headers: &HeaderMap) -> Result<Option<&'static str>, Problem> {
         _ => Err(Problem::new(
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
             "unknown-encoding",
-            "unsupported Content-Encoding: compress the body once with gzip or zstd, or send it uncompressed without this header",
+            "unsupported Content-Encoding: compress the body once with gzip or zstd, or send it uncompressed without \
+             this header",
         )),
     }
 }
 
-/// The decoder ends after the first gzip member. It drops the rest of that chunk silently, and fails only if another chunk follows. With the
-/// last byte as a chunk of its own, `cat a.gz b.gz` is refused instead of losing the records of `b.gz`.
+/// The decoder ends after the first gzip member. It drops the rest of that chunk silently, and fails only if another
+/// chunk follows. With the last byte as a chunk of its own, `cat a.gz b.gz` is refused instead of losing the records of
+/// `b.gz`.
 fn last_bytes_apart(body: Body) -> Body {
     let chunks = body.into_data_stream().map_ok(|mut chunk| {
         let last = chunk.split_off(chunk.len().saturating_sub(1));

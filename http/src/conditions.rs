@@ -1,8 +1,8 @@
 //! Conditional requests (RFC 9110, section 13). A request that changes something is never executed with a condition
 //! that was not checked.
 //!
-//! Some conditions must be checked atomically with the change, so their handlers do it: the offsets that an append expects,
-//! and `If-None-Match: *` on the creation of a topic.
+//! Some conditions must be checked atomically with the change, so their handlers do it: the offsets that an append
+//! expects, and `If-None-Match: *` on the creation of a topic.
 
 use axum::{
     extract::Request,
@@ -72,6 +72,7 @@ fn check_change(method: &Method, path: &str, headers: &HeaderMap) -> Result<(), 
         return Ok(());
     };
     Err(failed(format!(
-        "this request does not support this {name} condition, so nothing was changed: omit the header to make the change unconditionally"
+        "this request does not support this {name} condition, so nothing was changed: omit the header to make the \
+         change unconditionally"
     )))
 }

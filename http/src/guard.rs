@@ -10,7 +10,8 @@
 //! * *X-Forwarded-Host:* behind a proxy, this is the host of the node's own origin. It must be a known name as well. It
 //!   never replaces the check of `Host`, because a same-origin page can set it.
 //!
-//! A `CorsLayer` never rejects a request, so it only adds the response headers for origins that have passed these checks.
+//! A `CorsLayer` never rejects a request, so it only adds the response headers for origins that have passed these
+//! checks.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -93,7 +94,8 @@ impl Guard {
         }
         let text = visible(text, "");
         Err(Problem::forbidden(format!(
-            "cross-origin requests from {text} are not allowed: add the origin to http.cors_origins in the node's configuration"
+            "cross-origin requests from {text} are not allowed: add the origin to http.cors_origins in the node's \
+             configuration"
         )))
     }
 }
@@ -123,7 +125,8 @@ pub fn check_host(names: &[String], host: &str) -> Result<(), String> {
     }
     let name = visible(name, "");
     Err(format!(
-        "host name {name} is not allowed: use the node's IP address, or add the name to http.hosts in the node's configuration"
+        "host name {name} is not allowed: use the node's IP address, or add the name to http.hosts in the node's \
+         configuration"
     ))
 }
 

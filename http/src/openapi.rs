@@ -24,7 +24,8 @@ use crate::{Shared, admin, problem::Problem, proxy, records};
     info(
         title = "Quorate",
         version = "1",
-        description = "The HTTP API for the records, topics, consumer groups and nodes of a Quorate cluster. Any node can serve any request. Later versions only add fields, so clients should ignore unknown fields.",
+        description = "The HTTP API for the records, topics, consumer groups and nodes of a Quorate cluster. Any node \
+             can serve any request. Later versions only add fields, so clients should ignore unknown fields.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
     ),
     components(schemas(Problem))

@@ -39,8 +39,8 @@ pub(crate) fn prefix(headers: &HeaderMap) -> Result<String, Problem> {
             let is_path = part.strip_prefix('/').map_or(part.is_empty(), |path| path.split('/').all(is_segment));
             if !is_path || prefix.len() + part.len() > PREFIX_BYTES_MAX {
                 return Err(Problem::malformed(format!(
-                    "X-Forwarded-Prefix is not a valid path: configure the proxy to send one such as /log, with at most \
-                     {PREFIX_BYTES_MAX} letters, digits and characters of -._~:@/"
+                    "X-Forwarded-Prefix is not a valid path: configure the proxy to send one such as /log, with at \
+                     most {PREFIX_BYTES_MAX} letters, digits and characters of -._~:@/"
                 )));
             }
             prefix.push_str(part);

@@ -122,8 +122,8 @@ pub(crate) fn topic(text: &str) -> Result<TopicName, Problem> {
     TopicName::parse(&text.replacen(':', "/", 1)).map_err(|error| Problem::malformed(error.to_string()))
 }
 
-/// Returns true for `.` and `..` after any number of `~`. Clients remove the path segments `.` and `..` even if they are
-/// percent-encoded, so a group with such a name has one more `~` in a path.
+/// Returns true for `.` and `..` after any number of `~`. Clients remove the path segments `.` and `..` even if they
+/// are percent-encoded, so a group with such a name has one more `~` in a path.
 fn is_dot_segment(text: &str) -> bool {
     matches!(text.trim_start_matches('~'), "." | "..")
 }

@@ -1,7 +1,7 @@
 //! The bandwidth that all background work of a node shares. It follows the latency of the clients' appends.
 //!
-//! The rate grows while appends are as fast as they are without background work, and is halved when they are slower. So it needs no
-//! knowledge of whether the disk, the CPUs or the network is the bottleneck.
+//! The rate grows while appends are as fast as they are without background work, and is halved when they are slower. So
+//! it needs no knowledge of whether the disk, the CPUs or the network is the bottleneck.
 
 use std::{
     collections::VecDeque,
@@ -18,8 +18,8 @@ const RATE_MIN: f64 = (8 << 20) as f64;
 const RATE_MAX: f64 = (64_u64 << 30) as f64;
 /// The growth of the rate in a window without a slow append.
 const GROWTH: f64 = 1.15;
-/// An append is slow if it takes this many times as long as the slowest one of three in four undisturbed windows. A higher
-/// percentile would include windows that the work of other nodes has disturbed.
+/// An append is slow if it takes this many times as long as the slowest one of three in four undisturbed windows. A
+/// higher percentile would include windows that the work of other nodes has disturbed.
 const SLOW_FROM: f64 = 1.2;
 /// Smaller differences are noise of the scheduler.
 const NOISE: Duration = Duration::from_millis(1);
@@ -30,7 +30,8 @@ const RECENT_WINDOWS: usize = 24;
 /// A step takes about this long at the current rate, because an append may have to wait for a whole step.
 const STEP_TIME: Duration = Duration::from_millis(5);
 const STEP_BYTES_MIN: usize = 128 << 10;
-/// The bounds of a pause. A shorter one is added to the next, and a longer one would risk the timeouts of peers and clients.
+/// The bounds of a pause. A shorter one is added to the next, and a longer one would risk the timeouts of peers and
+/// clients.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
@@ -148,7 +149,8 @@ impl State {
         let mut idle_windows = elapsed.div_duration_f64(WINDOW) as i32;
         if let Some(latency) = slowest_append {
             let is_undisturbed = kinds == 0.0 || self.rate <= RATE_MIN;
-            // The work may have used less than it was allowed, and halving only the allowance would then change nothing.
+            // The work may have used less than it was allowed, and halving only the allowance would then change
+            // nothing.
             let used = background_bytes as f64 / seconds - kinds * self.append_rate;
             self.rate =
                 if kinds == 0.0 || self.is_slow(latency) { self.rate.min(used) / 2.0 } else { self.rate * GROWTH };
@@ -170,8 +172,8 @@ mod tests {
 
     const MILLISECOND: Duration = Duration::from_millis(1);
 
-    /// Runs workers that could do 1,000 MB/s each for 20 s, and returns their MB/s. Each millisecond has an append, if `latency_ms`
-    /// returns one for the current MB/s of all workers.
+    /// Runs workers that could do 1,000 MB/s each for 20 s, and returns their MB/s. Each millisecond has an append, if
+    /// `latency_ms` returns one for the current MB/s of all workers.
     fn run<const N: usize>(
         workers: [BackgroundWork; N],
         append_bytes: u64,

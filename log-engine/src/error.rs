@@ -76,7 +76,8 @@ pub enum OpenError {
         found: Option<u64>,
     },
     /// Entries were trimmed, and the checkpoint that replaces them is missing or damaged.
-    #[error("{path}: the entries before log index {index} were trimmed, and their checkpoint is missing or damaged; rely on the other replicas", path = path.display())]
+    #[error("{path}: the entries before log index {index} were trimmed, and their checkpoint is missing or damaged; \
+         rely on the other replicas", path = path.display())]
     NoCheckpoint {
         /// The log's directory.
         path: PathBuf,

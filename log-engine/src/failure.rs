@@ -18,7 +18,8 @@ const OF_DEVICE: &[Errno] = &[
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FailureKind {
-    /// Bytes were read, and are wrong or contradict the other files of their log. With any other cause, the data may be intact.
+    /// Bytes were read, and are wrong or contradict the other files of their log. With any other cause, the data may be
+    /// intact.
     Corrupt,
     /// A file or a directory does not exist. Its disk may not be mounted.
     Missing,

@@ -5,8 +5,8 @@
 //! node's [`LogEngine`] write and sync them, and then invoke a callback. Appends that queue up during one `fdatasync`
 //! share the next.
 //!
-//! *Architecture invariant:* the frames of a segment are never overwritten. A truncation starts a new segment, whose header
-//! records where its predecessor ends; recovery ignores the stale frames after that position. A repair
+//! *Architecture invariant:* the frames of a segment are never overwritten. A truncation starts a new segment, whose
+//! header records where its predecessor ends; recovery ignores the stale frames after that position. A repair
 //! ([`Log::repair`]) writes a new file next to the damaged segment, verifies it and then replaces the segment.
 //!
 //! This crate contains no Raft, networking or async code. The caller interprets the entries (offsets, producers,

@@ -245,8 +245,8 @@ impl Log {
         self.checkpoints(next_index).find_map(Result::ok)
     }
 
-    /// Reads the checkpoints at or before `next_index`, newest first. Damaged ones are left out, and unreadable ones are errors.
-    /// Blocks.
+    /// Reads the checkpoints at or before `next_index`, newest first. Damaged ones are left out, and unreadable ones
+    /// are errors. Blocks.
     pub fn checkpoints(&self, next_index: u64) -> impl Iterator<Item = Result<(u64, Bytes), OpenError>> {
         let mut candidates: Vec<Segment> = self.shared.lock().segments.clone();
         candidates.retain(|segment| segment.checkpointed && segment.extent.base_index <= next_index);

@@ -22,8 +22,8 @@ use quorate_cluster_config::RateLimiter;
 const CHUNK: u64 = 1 << 20;
 /// The time of a read counts toward its pause up to this limit.
 const BURST: Duration = Duration::from_millis(50);
-/// A segment that is younger than this fraction of the interval waits for the next pass. A scrub would evict it from the page cache
-/// while consumers still need it.
+/// A segment that is younger than this fraction of the interval waits for the next pass. A scrub would evict it from
+/// the page cache while consumers still need it.
 const YOUNG_DIVISOR: u32 = 24;
 
 /// The configuration of the scrubber.
@@ -129,8 +129,8 @@ fn run(options: ScrubOptions, logs: &OpenLogs, counters: &ScrubCounters, budget:
     }
 }
 
-/// Reads the durable entries of all segments that are at least `age_min` old, and reports damage to the log. Calls `pace` with the
-/// number of bytes after each read; stops and returns `None` if `pace` returns false.
+/// Reads the durable entries of all segments that are at least `age_min` old, and reports damage to the log. Calls
+/// `pace` with the number of bytes after each read; stops and returns `None` if `pace` returns false.
 pub(crate) fn scrub(log: &Shared, age_min: Duration, pace: &mut dyn FnMut(u64) -> bool) -> Option<ScrubReport> {
     let mut report = ScrubReport::default();
     // Look up the next segment each time: the log may be trimmed or truncated during the scrub.
@@ -177,7 +177,8 @@ fn next_finished(log: &Shared, number: u64) -> Option<(Stretch, u64)> {
     Some((Stretch { file, extent, point: None, finished: true }, pair[1].extent.base_index))
 }
 
-/// The part of the active segment that is on stable storage, if it has entries and at least this number, and the log index after them.
+/// The part of the active segment that is on stable storage, if it has entries and at least this number, and the log
+/// index after them.
 fn durable_part(log: &Shared, number: u64) -> Option<(Stretch, u64)> {
     let state = log.lock();
     let active = state.active();

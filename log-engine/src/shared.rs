@@ -173,8 +173,9 @@ impl Shared {
         self.cache.visit_idle_logs();
     }
 
-    /// Drops the synced bytes of a follower from the page cache, because writing to memory that was just freed is far cheaper than
-    /// to memory that the kernel has to find first. A leader keeps them for its consumers, uploads and lagging followers.
+    /// Drops the synced bytes of a follower from the page cache, because writing to memory that was just freed is far
+    /// cheaper than to memory that the kernel has to find first. A leader keeps them for its consumers, uploads and
+    /// lagging followers.
     pub(crate) fn evict_synced(&self, file: &SegmentFile) {
         let Some((bytes, handle)) = file.take_evictable().zip(file.writing()) else { return };
         let state = self.lock();

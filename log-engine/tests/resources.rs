@@ -1,5 +1,5 @@
-//! The engine's use of memory and files: no allocation for a record, little memory for an idle log, and a bounded number of open
-//! files. An allocator that wraps the system's counts the allocations of all threads.
+//! The engine's use of memory and files: no allocation for a record, little memory for an idle log, and a bounded
+//! number of open files. An allocator that wraps the system's counts the allocations of all threads.
 //!
 //! `benches/figures` measures the same for logs of the greatest number and size.
 

@@ -159,7 +159,8 @@ impl Rights<'_> {
         access.unwrap_or(TopicAccess::Hidden)
     }
 
-    /// Returns true if the client may do what this level adds. An append-only permission allows writes without the level below.
+    /// Returns true if the client may do what this level adds. An append-only permission allows writes without the
+    /// level below.
     #[must_use]
     pub fn allow(self, topic: &TopicName, needed: TopicAccess) -> bool {
         self.on_topic(topic) >= needed || needed == TopicAccess::Write && self.hold(&Grant::append(topic.into()))

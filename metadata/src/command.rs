@@ -203,7 +203,8 @@ pub enum MetadataCommand {
         /// The nodes that recently responded to the proposer. They are preferred as leaders.
         live: Vec<NodeId>,
     },
-    /// Changes a topic and its options. See [`MetadataState::topic_alteration`](crate::MetadataState::topic_alteration).
+    /// Changes a topic and its options. See
+    /// [`MetadataState::topic_alteration`](crate::MetadataState::topic_alteration).
     AlterTopicWithOptions {
         /// Its id, so that a topic that was re-created under the same name is not affected.
         topic: TopicId,

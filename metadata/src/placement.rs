@@ -37,8 +37,8 @@ pub struct NodeLoad {
     pub replicas: u32,
     /// Partitions whose preferred leader it is.
     pub leaders: u32,
-    /// The size of all its replicas at which its disk would be full, in bytes. `None` if it is unknown. With 0, a rebalance moves
-    /// replicas away from it even if it is not live.
+    /// The size of all its replicas at which its disk would be full, in bytes. `None` if it is unknown. With 0, a
+    /// rebalance moves replicas away from it even if it is not live.
     pub capacity: Option<u64>,
 }
 
@@ -71,7 +71,8 @@ pub struct Placed {
     pub replication_factor: u32,
     /// The size of a replica in bytes, as last reported.
     pub bytes: u64,
-    /// The nodes to which an administrator has assigned it, the preferred leader first. They override balance and spread.
+    /// The nodes to which an administrator has assigned it, the preferred leader first. They override balance and
+    /// spread.
     pub pinned: Option<Vec<NodeId>>,
 }
 

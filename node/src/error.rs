@@ -26,7 +26,8 @@ pub enum NodeError {
     StoreFormat(String),
     /// The data directory contains replicas, but no node identity.
     #[error(
-        "{path}: contains replicas, but the key-value store with the node's identity is missing; if store/ is on another disk, mount it and start the node again; if the store is lost, {REPLACE_NODE}",
+        "{path}: contains replicas, but the key-value store with the node's identity is missing; if store/ is on \
+         another disk, mount it and start the node again; if the store is lost, {REPLACE_NODE}",
         path = path.display()
     )]
     IdentityLost {
@@ -55,7 +56,8 @@ pub enum NodeError {
     /// The node's metadata replica is damaged, or may have lost data.
     #[error(
         "the metadata replica is not started: {0}; {advice}",
-        advice = advice::for_shortage(.0, "its files were left unchanged; if replicas/ is on another disk, check that it is mounted")
+        advice = advice::for_shortage(.0, "its files were left unchanged; if replicas/ is on another disk, check that \
+             it is mounted")
     )]
     Metadata(#[from] ReplicaOpenError),
     /// Threads could not be created, or the journal is missing, damaged or not writable.

@@ -1,7 +1,7 @@
 //! A Quorate node: startup, listeners, the native protocol and metrics.
 //!
-//! [`Node::start`] runs a node. [`Seams`] are the interfaces through which tests inject faults. This crate is the top of four layers;
-//! below it are `quorate-node-kafka`, `quorate-node-broker` and `quorate-node-cluster`.
+//! [`Node::start`] runs a node. [`Seams`] are the interfaces through which tests inject faults. This crate is the top
+//! of four layers; below it are `quorate-node-kafka`, `quorate-node-broker` and `quorate-node-cluster`.
 
 mod admin_socket;
 mod client_services;

@@ -25,9 +25,9 @@ use tracing_subscriber::{
 /// The default log filter.
 ///
 /// openraft logs a warning for every heartbeat to a node that is down, and errors whenever a replica is stopped on
-/// purpose. None of its lines names the partition, so the node reports a replica's failure itself. tarpc opens an `info`
-/// span for each request, which is never printed but costs about 3% of a busy node's CPU time. Its only error is a bare
-/// `DeadlineExceeded` for each request that times out, which the caller handles.
+/// purpose. None of its lines names the partition, so the node reports a replica's failure itself. tarpc opens an
+/// `info` span for each request, which is never printed but costs about 3% of a busy node's CPU time. Its only error is
+/// a bare `DeadlineExceeded` for each request that times out, which the caller handles.
 pub const LOG_FILTER_DEFAULT: &str = "info,openraft=off,tarpc=off";
 
 /// One statement may log this many warnings or errors in a period. Further ones are only counted.
@@ -56,7 +56,8 @@ struct Repeats {
 }
 
 impl NodeLog {
-    /// Sends the log of this process to stderr, with the filter in `QUORATE_LOG_FILTER`. Warnings give the node's `name`.
+    /// Sends the log of this process to stderr, with the filter in `QUORATE_LOG_FILTER`. Warnings give the node's
+    /// `name`.
     #[must_use]
     pub fn install(name: impl fmt::Display) -> Self {
         let log = Self::new(name);

@@ -63,8 +63,8 @@ fn describe(rescue: &MetadataRescue) -> String {
         list(&rescue.left),
     );
     text.push_str(if rescue.done {
-        "the metadata was recovered from this node: start it, then the others, and run `quorate topic recover TOPIC` for \
-         partitions without a majority"
+        "the metadata was recovered from this node: start it, then the others, and run `quorate topic recover TOPIC` \
+         for partitions without a majority"
     } else {
         "nothing was changed; metadata changes after that entry would be lost. Start the missing nodes if you can. \
          Only if they are permanently lost and no other surviving node has a higher last entry, add --accept-data-loss"

@@ -22,8 +22,8 @@ use quorate_raft::{Role, WallClock};
 
 use self::samples::{Samples, Value};
 
-/// Renders all metrics in the OpenMetrics text format. It waits for the group coordinators, and takes a few milliseconds with
-/// thousands of partitions, so it must not run on an async worker thread.
+/// Renders all metrics in the OpenMetrics text format. It waits for the group coordinators, and takes a few
+/// milliseconds with thousands of partitions, so it must not run on an async worker thread.
 pub(crate) fn render(broker: &Broker) -> String {
     let mut samples = Samples::default();
     samples.add(&catalog::BUILD_INFO, &[env!("CARGO_PKG_VERSION"), broker.cluster.commit().unwrap_or_default()], 1);

@@ -60,8 +60,8 @@ async fn listen(net: &Arc<dyn Net>, address: &Address, flag: &'static str) -> Re
 }
 
 impl Node {
-    /// Starts a node and returns once it has joined its cluster. When forming a new cluster, this waits for all seeds. A node
-    /// with corrupt data waits until the cluster has admitted it under a new ID.
+    /// Starts a node and returns once it has joined its cluster. When forming a new cluster, this waits for all seeds.
+    /// A node with corrupt data waits until the cluster has admitted it under a new ID.
     ///
     /// The future is boxed so that it is compiled once, in this crate, and not in every crate that starts a node.
     ///

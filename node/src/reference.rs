@@ -1,4 +1,5 @@
-//! Tests that `docs/reference/metrics.md` and `docs/reference/errors.md` match the code. `make expectations` regenerates both.
+//! Tests that `docs/reference/metrics.md` and `docs/reference/errors.md` match the code. `make expectations`
+//! regenerates both.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

@@ -17,8 +17,8 @@ fn failed(config: &NodeConfig) -> impl FnOnce(io::Error) -> NodeError {
     |source| DataDirError::Io { path: config.data_dir.clone(), source }.into()
 }
 
-/// Asks for a new identity if a startup error proves that the node's data is corrupt, after which the startup must be repeated.
-/// Otherwise returns that error.
+/// Asks for a new identity if a startup error proves that the node's data is corrupt, after which the startup must be
+/// repeated. Otherwise returns that error.
 pub(crate) async fn ask_if_corrupt(
     error: NodeError,
     config: &NodeConfig,
@@ -64,8 +64,8 @@ pub(crate) async fn ask_if_corrupt(
     asked.map_err(failed(config))
 }
 
-/// Opens the key-value store, and reads all of it to find corruption. For a node that has been admitted under a new ID, it first
-/// sets the old files aside. Blocks.
+/// Opens the key-value store, and reads all of it to find corruption. For a node that has been admitted under a new ID,
+/// it first sets the old files aside. Blocks.
 pub(crate) fn open_store(
     config: &NodeConfig,
     seams: &Seams,

@@ -16,8 +16,8 @@ const REMOTE_TASK_INTERVAL: u32 = 2;
 /// Returns a builder for the runtime on which [`Node::start`](crate::Node::start) should be called. By default it has
 /// one thread per core, but at least two, so that one CPU-bound task does not block all others.
 ///
-/// A single worker needs no work stealing, and is the thread that calls [`block_on`](tokio::runtime::Runtime::block_on).
-/// The node then runs only during that call.
+/// A single worker needs no work stealing, and is the thread that calls
+/// [`block_on`](tokio::runtime::Runtime::block_on). The node then runs only during that call.
 #[must_use]
 pub fn runtime_builder(worker_threads: Option<u32>) -> Builder {
     let per_core = || available_parallelism().map_or(2, |cores| cores.get().max(2));

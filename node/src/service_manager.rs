@@ -11,7 +11,8 @@ use std::{
 
 use quorate_cluster_config::visible;
 
-/// The socket of the service manager. It is not set in an application that embeds a node, which has its own state to report.
+/// The socket of the service manager. It is not set in an application that embeds a node, which has its own state to
+/// report.
 static SOCKET: OnceLock<SocketAddr> = OnceLock::new();
 
 /// Enables notifications to the service manager that started this process, if there is one.
@@ -33,7 +34,8 @@ fn address(name: &OsStr) -> io::Result<SocketAddr> {
     SocketAddr::from_pathname(name)
 }
 
-/// Reports that the ports are open. It does not wait for the cluster to form, because the other seeds may be started after this one.
+/// Reports that the ports are open. It does not wait for the cluster to form, because the other seeds may be started
+/// after this one.
 pub(crate) fn ready() {
     send("READY=1\n");
 }

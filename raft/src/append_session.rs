@@ -54,7 +54,8 @@ struct Follower {
 }
 
 impl Follower {
-    /// Does the work of `Raft::stream_append` in one task instead of two, which saves a queue and a wake-up per request.
+    /// Does the work of `Raft::stream_append` in one task instead of two, which saves a queue and a wake-up per
+    /// request.
     async fn serve<C: Send>(self, mut requests: Receiver<(Bytes, C)>, answers: impl Answers) {
         let mut pending = VecDeque::new();
         let mut is_open = true;
@@ -68,8 +69,8 @@ impl Follower {
                     match request.and_then(|(request, claim)| Some((self.admit(request)?, claim))) {
                         Some((request, claim)) => {
                             let mut append = Box::pin(maybe_done(self.raft.append_entries(request)));
-                            // The first poll queues the request for Raft, behind the earlier ones. If Raft's queue is full, it may overtake
-                            // one: Raft then reports a conflict, and the leader resends.
+                            // The first poll queues the request for Raft, behind the earlier ones. If Raft's queue is
+                            // full, it may overtake one: Raft then reports a conflict, and the leader resends.
                             _ = poll_immediate(append.as_mut()).await;
                             pending.push_back((append, claim));
                         }

@@ -152,8 +152,8 @@ impl RaftReplica {
     pub async fn stand(&self, ballot: &Ballot) {
         if ballot.is_elected() && ballot.candidate() == self.id() {
             // This replica led before it restarted, and its saved vote still says so. Voters that follow another
-            // leader, or run version 0.1.0, reject the first attempt. The second attempt is a leadership transfer, which
-            // they accept.
+            // leader, or run version 0.1.0, reject the first attempt. The second attempt is a leadership transfer,
+            // which they accept.
             drop(tokio::time::timeout(TRIGGER_MAX, self.raft().trigger().elect(false)).await);
             tokio::time::sleep(self.transport().extended(FIRST_TRY)).await;
             let now = self.ballot();
@@ -175,9 +175,9 @@ impl RaftReplica {
 
     /// Handles a request for this replica's vote.
     ///
-    /// openraft waives the lease only for a transfer from the very leader that the voter follows. A candidate that has missed a
-    /// term or is retrying cannot name it, and the lease of a partition never expires. Any transfer therefore counts as one from
-    /// that leader. This is safe because no read relies on a lease.
+    /// openraft waives the lease only for a transfer from the very leader that the voter follows. A candidate that has
+    /// missed a term or is retrying cannot name it, and the lease of a partition never expires. Any transfer therefore
+    /// counts as one from that leader. This is safe because no read relies on a lease.
     pub(crate) async fn vote(
         &self,
         mut request: VoteRequest<TypeConfig>,

@@ -23,8 +23,8 @@ pub(crate) const PAYLOAD_BYTES_MAX: u64 = limits::BATCH_BYTES_MAX as u64 + limit
 /// Maximum entries in one AppendEntries request. The log read bounds the bytes.
 const ENTRIES_PER_REQUEST_MAX: u64 = 4096;
 /// The pauses after a replication session has failed. They double until a response arrives, or the node calls
-/// [`RaftReplica::retry`](crate::RaftReplica::retry). The first must be short: connections may fail repeatedly, and entries
-/// have to get through between two failures.
+/// [`RaftReplica::retry`](crate::RaftReplica::retry). The first must be short: connections may fail repeatedly, and
+/// entries have to get through between two failures.
 const APPEND_BACKOFF: &str = "10ms ...1s";
 /// The same for a group with timers, whose backoff nothing resets when a peer returns.
 const TIMED_APPEND_BACKOFF: &str = "10ms ...100ms";
@@ -114,7 +114,8 @@ impl Environment {
         self.raft.election_timeout_max
     }
 
-    /// The time that a leader waits for the response to a heartbeat. It sends no other heartbeat to that follower meanwhile.
+    /// The time that a leader waits for the response to a heartbeat. It sends no other heartbeat to that follower
+    /// meanwhile.
     pub(crate) fn heartbeat_timeout(&self, group: GroupId) -> Duration {
         if self.has_timers(group) {
             // With more intervals, one lost heartbeat could outlast the follower's election timeout.
@@ -138,16 +139,19 @@ impl Environment {
             max_payload_entries: ENTRIES_PER_REQUEST_MAX,
             api_channel_size: Some(PROPOSALS_QUEUED_MAX),
             enable_elect: timers && may_stand,
-            // openraft does not decide when to purge the log: retention does for partitions, and the applied entries for metadata.
+            // openraft does not decide when to purge the log: retention does for partitions, and the applied entries
+            // for metadata.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: 0,
-            // A leader that sends but receives nothing must step down: otherwise its heartbeats keep the others from electing.
+            // A leader that sends but receives nothing must step down: otherwise its heartbeats keep the others from
+            // electing.
             quorum_loss_probe_interval: timers.then(|| 3 * ms(self.raft.election_timeout_max)),
             enable_pre_vote: Some(true),
             // A restarted leader does not campaign at once: its log may be damaged, and it may have a successor.
             enable_leader_restore: Some(false),
-            // A follower's disk may lose acknowledged entries without a trace in its log. Without this the follower would not get
-            // them again until another leader is elected. Entries on a majority stay committed. `network` logs the loss.
+            // A follower's disk may lose acknowledged entries without a trace in its log. Without this the follower
+            // would not get them again until another leader is elected. Entries on a majority stay committed. `network`
+            // logs the loss.
             allow_log_reversion: Some(true),
             // The task that watches for this would take 3 kB of each replica. See `RaftReplica::step_down`.
             removed_leader_step_down: if timers {

@@ -1,7 +1,7 @@
 //! The heartbeats of a Raft group that starts its own elections, such as the metadata group.
 //!
-//! They are sent at the same instants as the node's other periodic work. openraft's own timer would wake every idle node once
-//! more per interval.
+//! They are sent at the same instants as the node's other periodic work. openraft's own timer would wake every idle
+//! node once more per interval.
 
 use std::{
     sync::{
@@ -16,7 +16,8 @@ use tokio::task::JoinSet;
 
 use crate::{state_machine::StateMachine, timer::every, types::TypeConfig};
 
-/// Sends heartbeats whenever the replica leads, until it stops or the result is dropped. None are sent in the term `abdicated`.
+/// Sends heartbeats whenever the replica leads, until it stops or the result is dropped. None are sent in the term
+/// `abdicated`.
 pub(crate) fn start(
     raft: Raft<TypeConfig, StateMachine>,
     interval: Duration,

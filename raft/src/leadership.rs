@@ -30,8 +30,8 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 const HAND_OVER_MAX: Duration = Duration::from_secs(2);
 /// Timeout for the successor to sync its log.
 const TAKE_UP_MAX: Duration = Duration::from_millis(500);
-/// A follower that needs less than this for the entries that the leader had is keeping up. Under steady load, it may never have
-/// all committed entries at once, but it gets the rest while the leader accepts no proposals.
+/// A follower that needs less than this for the entries that the leader had is keeping up. Under steady load, it may
+/// never have all committed entries at once, but it gets the rest while the leader accepts no proposals.
 const KEEPS_UP_WITHIN: Duration = Duration::from_millis(200);
 /// Interval between checks of the followers' progress, which openraft reports only in its metrics.
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
@@ -61,8 +61,8 @@ impl RaftReplica {
         self.start_transfer(to).await.unwrap_or(false)
     }
 
-    /// Stops leading at once, and offers the leadership to a voter. Nothing waits for Raft, which a hung disk may have blocked: if
-    /// the offer is not sent, the others hold an election.
+    /// Stops leading at once, and offers the leadership to a voter. Nothing waits for Raft, which a hung disk may have
+    /// blocked: if the offer is not sent, the others hold an election.
     pub fn abdicate(&self, to: ReplicaId) {
         let status = self.status();
         // Not the role: a leader whose log has failed counts as stopped, but Raft runs until its next write.
@@ -73,8 +73,9 @@ impl RaftReplica {
         }
     }
 
-    /// Offers the leadership to the best voter and becomes a learner, because the committed membership at `removal` lacks this
-    /// leader. If that fails or is never called, the voters notice that their leader is no member, and hold an election.
+    /// Offers the leadership to the best voter and becomes a learner, because the committed membership at `removal`
+    /// lacks this leader. If that fails or is never called, the voters notice that their leader is no member, and hold
+    /// an election.
     pub(crate) fn step_down(&self, removal: LogId) {
         let raft = self.raft().clone();
         let metrics = raft.metrics().borrow_watched().clone();
@@ -163,7 +164,8 @@ impl RaftReplica {
         {
             return Ok(Err(format!("its log is damaged: {damage}")));
         }
-        // After a restart, openraft takes no entry for durable until it has appended one, which an idle partition never does.
+        // After a restart, openraft takes no entry for durable until it has appended one, which an idle partition never
+        // does.
         let is_durable =
             |last: &LogId| self.store().holds(*last) && self.store().log().durable_through() >= Some(last.index);
         if request.last_log_id().is_some_and(is_durable) {

@@ -54,7 +54,8 @@ pub(crate) struct LogStore(Arc<Shared>, Option<u64>);
 #[derive(Debug)]
 struct Shared {
     log: Log,
-    /// Held while tracker and log change together. Raft makes one change at a time, but others may seal a segment meanwhile.
+    /// Held while tracker and log change together. Raft makes one change at a time, but others may seal a segment
+    /// meanwhile.
     order: Mutex<()>,
     /// Decides outcomes at append. Only partitions have one.
     partition: Option<Arc<PartitionMachine>>,
@@ -346,9 +347,9 @@ impl RaftLogReader<TypeConfig> for LogStore {
         }))
     }
 
-    /// The last log id of each term. openraft documents the first of each term, but its own implementation returns the last,
-    /// and its callers rely on that. Given the first ones, a leader would attribute entries to a later term than their own, and
-    /// its followers would reject them forever.
+    /// The last log id of each term. openraft documents the first of each term, but its own implementation returns the
+    /// last, and its callers rely on that. Given the first ones, a leader would attribute entries to a later term than
+    /// their own, and its followers would reject them forever.
     async fn get_key_log_ids(&mut self, range: RangeInclusive<LogId>) -> Result<Vec<LogId>, io::Error> {
         let starts = self.0.log.term_starts(range.start().index..=range.end().index);
         let ends = starts.windows(2).filter(|pair| pair[0].0 != pair[1].0).map(|pair| (pair[0].0, pair[1].1 - 1));

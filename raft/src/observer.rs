@@ -32,7 +32,8 @@ pub(crate) fn observe(
 
 /// Records each change of a replica's vote, role, leader or members, until it stops.
 async fn note_changes(mut server: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>, notes: Notes) {
-    // These metrics also have the time of the leader's last request. It would wake this task and one of openraft's for each append.
+    // These metrics also have the time of the leader's last request. It would wake this task and one of openraft's for
+    // each append.
     let mut last = None;
     server.wake_only_if(move |now| {
         let members = [&now.membership_config, &now.committed_membership_config].map(|members| *members.log_id());

@@ -103,7 +103,8 @@ fn other_entry(committed: LogId) -> String {
     format!("the entry at {committed} was committed, but the log contains a different entry there")
 }
 
-/// The error for the state of another build. A contradiction would count as damage, for which the cluster replaces a replica.
+/// The error for the state of another build. A contradiction would count as damage, for which the cluster replaces a
+/// replica.
 fn unsupported(path: std::path::PathBuf, reason: String) -> OpenError {
     OpenError::Io { path, source: io::Error::new(io::ErrorKind::Unsupported, reason) }
 }
@@ -254,8 +255,9 @@ fn open(
     Ok(OpenedLog { log, committed, scanned_from, memberships, snapshots })
 }
 
-/// Writes the first entry of a new partition, which is the same on all its replicas, if this one has voted without getting it.
-/// openraft does not initialize such a replica, so the partition would depend on the return of the candidate.
+/// Writes the first entry of a new partition, which is the same on all its replicas, if this one has voted without
+/// getting it. openraft does not initialize such a replica, so the partition would depend on the return of the
+/// candidate.
 pub(crate) async fn write_first_entry(store: &LogStore, record: &ReplicaRecord) -> Result<(), ReplicaOpenError> {
     let is_due = store.log().next_index() == 0 && !record.first_members.is_empty();
     let Some(vote) = store.log().vote().filter(|_| is_due) else { return Ok(()) };

@@ -11,8 +11,8 @@ use crate::{leadership::successor, replica::RaftReplica, status::Role};
 
 impl RaftReplica {
     /// Stops the election timer of a replica with a damaged log. It becomes eligible again once the log is repaired.
-    /// Until then it rejects leadership transfers to itself. A leader with timers transfers leadership; for the others the node
-    /// does, which knows the intact replicas.
+    /// Until then it rejects leadership transfers to itself. A leader with timers transfers leadership; for the others
+    /// the node does, which knows the intact replicas.
     ///
     /// A sole voter continues to lead, because no other replica has its records.
     pub(crate) fn heed_damage(&self) {

@@ -5,10 +5,10 @@
 //! the requesting node, or of both. A joint membership left by a failed leader is completed first.
 //!
 //! *Safety.* Changes use Raft's joint consensus (Ongaro, "Consensus: Bridging Theory and Practice", 2014, chapter 4),
-//! as implemented by openraft. It needs only one entry if all old and new majorities overlap, and waits until the leader has committed
-//! an entry of its own term. A change is proposed on the condition that the membership is still the one it was
-//! derived from and that this replica is still the leader. Replica ids are never reused, so a removed replica is never
-//! mistaken for a member.
+//! as implemented by openraft. It needs only one entry if all old and new majorities overlap, and waits until the
+//! leader has committed an entry of its own term. A change is proposed on the condition that the membership is still
+//! the one it was derived from and that this replica is still the leader. Replica ids are never reused, so a removed
+//! replica is never mistaken for a member.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -99,7 +99,8 @@ pub enum StepProgress {
 /// An error that prevented a step.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum StepError {
-    /// This replica does not lead, or it has just handed over leadership because it is to be removed. Ask the new leader.
+    /// This replica does not lead, or it has just handed over leadership because it is to be removed. Ask the new
+    /// leader.
     #[error("this replica is not the leader")]
     NotLeader {
         /// The leader's node, if known.

@@ -86,8 +86,8 @@ pub struct RaftReplica {
     damaged: AtomicBool,
     /// True if it rejects proposals because it reaches no majority: see [`RaftReplica::mute`].
     muted: AtomicBool,
-    /// The term in which a leadership transfer failed or was not awaited. openraft takes no more proposals from this leader in
-    /// that term, so we report it as a follower and the others elect.
+    /// The term in which a leadership transfer failed or was not awaited. openraft takes no more proposals from this
+    /// leader in that term, so we report it as a follower and the others elect.
     abdicated: Arc<AtomicU64>,
     /// Timeout for a read to reach a majority.
     read_timeout: Duration,
@@ -224,7 +224,8 @@ impl RaftReplica {
         &self.abdicated
     }
 
-    /// The role to report. A leader whose transfer failed in this term counts as a follower, so that the others elect a new one.
+    /// The role to report. A leader whose transfer failed in this term counts as a follower, so that the others elect a
+    /// new one.
     pub(crate) fn role_in(&self, state: ServerState, term: u64) -> Role {
         match Role::of(state) {
             Role::Leader if self.abdicated.load(Acquire) == term => Role::Follower,
@@ -448,7 +449,8 @@ impl RaftReplica {
         }
     }
 
-    /// Stops Raft and waits for all queued writes. Returns whether they finished: if not, this process must not open the log again.
+    /// Stops Raft and waits for all queued writes. Returns whether they finished: if not, this process must not open
+    /// the log again.
     pub async fn shutdown(&self) -> bool {
         let (done, drained) = oneshot::channel();
         let stop = async {

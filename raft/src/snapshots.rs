@@ -71,8 +71,8 @@ fn decode(log: &Log, (next_index, data): (u64, bytes::Bytes)) -> Option<Snapshot
 
 impl Snapshots {
     /// Finds the snapshot of a trimmed log, right after an open: the checkpoint where the log starts or, if its file is
-    /// damaged, the next one that skips no retained record. Returns `None` if there is none: this replica could never bring a new one
-    /// up to date. Blocks.
+    /// damaged, the next one that skips no retained record. Returns `None` if there is none: this replica could never
+    /// bring a new one up to date. Blocks.
     ///
     /// # Errors
     /// If only an unreadable checkpoint could serve.

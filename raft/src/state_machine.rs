@@ -58,7 +58,8 @@ impl StateMachine {
         Ok(applied)
     }
 
-    /// Continues from a snapshot, once it is on stable storage. If the log has the snapshot's last entry, the log stays as it is.
+    /// Continues from a snapshot, once it is on stable storage. If the log has the snapshot's last entry, the log stays
+    /// as it is.
     async fn install(&mut self, meta: &SnapshotMeta, data: Bytes) -> Result<(), io::Error> {
         let malformed =
             |reason: String| io::Error::new(io::ErrorKind::InvalidData, format!("invalid snapshot: {reason}"));

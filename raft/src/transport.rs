@@ -26,7 +26,8 @@ pub struct Route {
     pub node: NodeId,
 }
 
-/// The ordered stream between two nodes that a session uses. Heartbeats have their own, so that they never wait behind entries.
+/// The ordered stream between two nodes that a session uses. Heartbeats have their own, so that they never wait behind
+/// entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Lane {
     /// One small request and its response.

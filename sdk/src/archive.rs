@@ -69,8 +69,8 @@ impl Client {
         Ok(restored)
     }
 
-    /// As [`restore_topic`](Self::restore_topic), but it can also restore the offsets of groups, or only plan. Make a dry run
-    /// first to get the plan's warnings before anything changes.
+    /// As [`restore_topic`](Self::restore_topic), but it can also restore the offsets of groups, or only plan. Make a
+    /// dry run first to get the plan's warnings before anything changes.
     ///
     /// # Errors
     /// Also [`ErrorCode::GroupNotEmpty`], and [`ErrorCode::NotUpgraded`] while a node runs an older build.
@@ -92,7 +92,8 @@ impl Client {
         Ok(plan)
     }
 
-    /// Returns the times to which the topics of one name can be restored, or else those of the cluster and its deleted topics.
+    /// Returns the times to which the topics of one name can be restored, or else those of the cluster and its deleted
+    /// topics.
     ///
     /// # Errors
     /// [`Error::Refused`] with [`ErrorCode::InvalidRequest`] if the archive cannot be read.
@@ -107,7 +108,8 @@ impl Client {
         self.router().call_any(self.call("list the points of the archive").held(), ask).await
     }
 
-    /// Returns the bytes that the nodes have downloaded for one or all of the restores in progress, and their total so far.
+    /// Returns the bytes that the nodes have downloaded for one or all of the restores in progress, and their total so
+    /// far.
     ///
     /// # Errors
     /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time.
@@ -122,8 +124,9 @@ impl Client {
         self.router().call_any(self.call("read the progress of the restore"), ask).await
     }
 
-    /// Waits until a restore could undo a trim or the deletion of a topic, and has damaged objects uploaded again. Returns
-    /// false if the backup has not achieved that within the timeout, and true at once if the topic has no backup or is protected.
+    /// Waits until a restore could undo a trim or the deletion of a topic, and has damaged objects uploaded again.
+    /// Returns false if the backup has not achieved that within the timeout, and true at once if the topic has no
+    /// backup or is protected.
     ///
     /// # Errors
     /// [`Error::Refused`] if the topic does not exist, or the user may not manage it; [`Error::Unreachable`] or

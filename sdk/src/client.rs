@@ -119,8 +119,8 @@ impl Client {
         GroupConsumerBuilder::new(self.clone(), group.clone(), topics.into_iter().collect())
     }
 
-    /// Returns a builder for a [`Table`](crate::Table) of the latest record of each key in `topic`. Awaiting the builder
-    /// loads the table.
+    /// Returns a builder for a [`Table`](crate::Table) of the latest record of each key in `topic`. Awaiting the
+    /// builder loads the table.
     ///
     /// # Errors
     /// The returned future fails with the errors of [`ConsumerBuilder::build`] and [`Table::sync`](crate::Table::sync).

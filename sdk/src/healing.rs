@@ -8,7 +8,8 @@ impl Client {
     /// Returns the status of self-healing, after pausing or resuming it if the request says so.
     ///
     /// # Errors
-    /// [`Error::Refused`] with [`ErrorCode::NotUpgraded`] if the node runs an older build, or, for a change, if any node does.
+    /// [`Error::Refused`] with [`ErrorCode::NotUpgraded`] if the node runs an older build, or, for a change, if any
+    /// node does.
     pub async fn healing(&self, request: HealingRequest) -> Result<HealingStatus, Error> {
         let ask = |api: NodeApi, context| async move {
             if api.version < HEALING_SINCE {

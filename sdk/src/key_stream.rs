@@ -35,14 +35,15 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// # Ok(()) }
 /// ```
 ///
-/// Reads are linearizable: they return every record that was acknowledged before the call. If one of those follows a record of the key
-/// in an open transaction, they wait for that transaction. Aborted records are left out.
+/// Reads are linearizable: they return every record that was acknowledged before the call. If one of those follows a
+/// record of the key in an open transaction, they wait for that transaction. Aborted records are left out.
 ///
-/// If the topic has no `index.keys`, conditions are rejected, and a read scans the partition that the default partitioner has for the
-/// key now. It misses records in other partitions, which [`TableBuilder::key`](crate::TableBuilder::key) finds.
+/// If the topic has no `index.keys`, conditions are rejected, and a read scans the partition that the default
+/// partitioner has for the key now. It misses records in other partitions, which
+/// [`TableBuilder::key`](crate::TableBuilder::key) finds.
 ///
-/// All methods fail with [`Error::Refused`] if the topic does not exist, and with [`Error::TimedOut`] if the partition has
-/// no leader, its index is not built, or such a transaction has not ended, before the client's timeout.
+/// All methods fail with [`Error::Refused`] if the topic does not exist, and with [`Error::TimedOut`] if the partition
+/// has no leader, its index is not built, or such a transaction has not ended, before the client's timeout.
 #[derive(Clone, Debug)]
 pub struct KeyStream {
     client: Client,
@@ -138,8 +139,8 @@ impl KeyStream {
     /// An offset after all records. A read from it returns only the version of the key.
     pub const END: u64 = i64::MAX.cast_unsigned();
 
-    /// Returns all retained records of the key. For a history that may not fit into memory, use [`follow`](Self::follow)
-    /// or [`read_raw`](Self::read_raw).
+    /// Returns all retained records of the key. For a history that may not fit into memory, use
+    /// [`follow`](Self::follow) or [`read_raw`](Self::read_raw).
     ///
     /// # Errors
     /// See [`KeyStream`].
@@ -150,8 +151,8 @@ impl KeyStream {
     /// Returns the records of the key at or after an offset. 0 stands for the first retained offset.
     ///
     /// # Errors
-    /// See [`KeyStream`]. [`Error::OffsetOutOfRange`] if the partition's records at that offset were deleted, or it ends
-    /// before it.
+    /// See [`KeyStream`]. [`Error::OffsetOutOfRange`] if the partition's records at that offset were deleted, or it
+    /// ends before it.
     pub async fn read_from(&self, offset: u64) -> Result<KeyHistory, Error> {
         self.read_all(offset, false).await
     }
@@ -172,8 +173,8 @@ impl KeyStream {
         Ok(self.read_last().await?.records.pop().and_then(|last| last.record.value))
     }
 
-    /// Returns a reader of the key's records at or after an offset, which waits for new ones. Up to 64 readers of a client
-    /// get a new record at once; any further ones poll once a second.
+    /// Returns a reader of the key's records at or after an offset, which waits for new ones. Up to 64 readers of a
+    /// client get a new record at once; any further ones poll once a second.
     #[must_use]
     pub fn follow(&self, offset: u64) -> KeyFollower {
         KeyFollower { stream: self.clone(), topic: None, next_offset: offset, fetched: VecDeque::new() }
@@ -188,8 +189,8 @@ impl KeyStream {
         self.client.append(&self.topic).of_key(self.key.clone()).records(records)
     }
 
-    /// Makes one request for undecoded records at or after an offset, of about `bytes` bytes. If there are none, it waits
-    /// for up to `wait`, but for less than the client's timeout. `topic` describes this stream's topic.
+    /// Makes one request for undecoded records at or after an offset, of about `bytes` bytes. If there are none, it
+    /// waits for up to `wait`, but for less than the client's timeout. `topic` describes this stream's topic.
     ///
     /// # Errors
     /// As [`read_from`](Self::read_from); also if `bytes` is not between 1 and `FETCH_BYTES_MAX`.

@@ -1,7 +1,8 @@
 //! The connection pool: one connection per node address, opened on demand, and a second one for delayed group requests.
 //!
-//! An address proves nothing: a forwarded port, a stale name or a reused IP address may lead to another node or cluster, where the same
-//! topic ID means another topic. The pool therefore hands out a connection only after its node has identified itself.
+//! An address proves nothing: a forwarded port, a stale name or a reused IP address may lead to another node or
+//! cluster, where the same topic ID means another topic. The pool therefore hands out a connection only after its node
+//! has identified itself.
 
 use std::{
     collections::HashMap,
@@ -73,8 +74,8 @@ impl Pool {
         }
     }
 
-    /// The connection to `node` at `address`, or to any node there. Callers that need the same new connection wait for one attempt to
-    /// make it.
+    /// The connection to `node` at `address`, or to any node there. Callers that need the same new connection wait for
+    /// one attempt to make it.
     pub(crate) async fn get(
         &self,
         address: &Address,
@@ -158,7 +159,8 @@ impl Pool {
         }
         if let Some((found, expected)) = found.zip(node).filter(|(found, expected)| found != expected) {
             return Err(CallFailure::Unreachable(format!(
-                "{address} is node {found}, not node {expected}; each node must advertise an address that leads only to itself"
+                "{address} is node {found}, not node {expected}; each node must advertise an address that leads only \
+                 to itself"
             )));
         }
         attempt.succeed();
@@ -180,8 +182,8 @@ impl Pool {
         let expected = *self.cluster.get_or_init(|| found.cluster);
         if found.cluster != expected {
             return Err(CallFailure::Unreachable(format!(
-                "{} is in cluster {}, but this client is connected to cluster {expected}; check the advertised addresses and any forwarded \
-                 ports, or connect again if the cluster was recreated or restored",
+                "{} is in cluster {}, but this client is connected to cluster {expected}; check the advertised \
+                 addresses and any forwarded ports, or connect again if the cluster was recreated or restored",
                 self.connector.describe(address),
                 found.cluster
             )));

@@ -143,8 +143,8 @@ impl Topology {
         }
     }
 
-    /// A client is not told of every deletion. If a forgotten topic is still in use, the next request looks it up again,
-    /// and accepts whichever topic then has its ID.
+    /// A client is not told of every deletion. If a forgotten topic is still in use, the next request looks it up
+    /// again, and accepts whichever topic then has its ID.
     fn forget_stale_topics(&mut self) {
         let mut descriptions: Vec<u64> = self.topics.values().map(|known| known.last_description).collect();
         descriptions.sort_unstable();

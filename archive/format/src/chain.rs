@@ -136,7 +136,8 @@ pub enum Change {
 }
 
 impl Chain {
-    /// The serial number of the next chunk or restart in a term. An unsafe recovery may take a chain back, but skips terms.
+    /// The serial number of the next chunk or restart in a term. An unsafe recovery may take a chain back, but skips
+    /// terms.
     #[must_use]
     pub fn next_serial(&self, term: u64) -> u64 {
         self.serial.max(term.saturating_mul(1 << 32)).saturating_add(1)

@@ -30,7 +30,8 @@ pub enum Format {
     /// Parts have SHA-256 hashes.
     #[default]
     V1 = 1,
-    /// Parts have BLAKE3 hashes, because SHA-256 limits the rate of restores and of tiered reads. Since metadata level 12.
+    /// Parts have BLAKE3 hashes, because SHA-256 limits the rate of restores and of tiered reads. Since metadata
+    /// level 12.
     V2 = 2,
 }
 

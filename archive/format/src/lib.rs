@@ -1,4 +1,5 @@
-//! The encodings of the archive's objects, and the references to chunks that are part of a partition's replicated state.
+//! The encodings of the archive's objects, and the references to chunks that are part of a partition's replicated
+//! state.
 //!
 //! This crate performs no I/O. `quorate-archive` reads and writes the objects.
 

@@ -1,5 +1,5 @@
-//! The sources of credentials. Without one, `object_store` would ask the metadata service of the cloud; only `instance` may
-//! get that far.
+//! The sources of credentials. Without one, `object_store` would ask the metadata service of the cloud; only `instance`
+//! may get that far.
 
 use std::{path::PathBuf, sync::Arc};
 

@@ -22,7 +22,8 @@ use crate::{
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-/// Runs the tests of the workspace in the current directory. Exit code 0: all passed; 1: a test failed; 2: they could not be run.
+/// Runs the tests of the workspace in the current directory. Exit code 0: all passed; 1: a test failed; 2: they could
+/// not be run.
 #[derive(Debug, Parser)]
 #[command(version)]
 struct Args {

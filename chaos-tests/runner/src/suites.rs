@@ -16,8 +16,8 @@ pub(crate) struct Suite {
     pub(crate) program: PathBuf,
     /// The directory of its package, in which it runs.
     pub(crate) directory: PathBuf,
-    /// The arguments of a program that runs as a whole and counts as one test: cargo for the documentation tests, or a benchmark, which
-    /// then runs each of its cases once.
+    /// The arguments of a program that runs as a whole and counts as one test: cargo for the documentation tests, or a
+    /// benchmark, which then runs each of its cases once.
     pub(crate) whole_program_arguments: Option<Vec<String>>,
 }
 

@@ -23,7 +23,8 @@ use tokio::{
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
-/// Runs a workload under the scheduler, and returns the exit code and stderr. Call it first in a test: the child exits in it.
+/// Runs a workload under the scheduler, and returns the exit code and stderr. Call it first in a test: the child exits
+/// in it.
 fn scheduled(seed: u64, late: bool, workload: fn()) -> (Option<i32>, String) {
     if env::var_os("IS_CHILD").is_some() {
         assert!(env::var_os("SCHEDULER_SEED").is_none(), "the library was not loaded");

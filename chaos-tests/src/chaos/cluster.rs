@@ -147,8 +147,8 @@ const NODES_MAX: u64 = 200;
 const LATENCY_NODES_MAX: u64 = 12;
 
 impl ChaosCluster {
-    /// Starts nodes and waits until each of them knows all others and the leader of the metadata. Node `n` keeps its files in
-    /// `node-n` below `directory`.
+    /// Starts nodes and waits until each of them knows all others and the leader of the metadata. Node `n` keeps its
+    /// files in `node-n` below `directory`.
     ///
     /// # Errors
     /// If they do not form a cluster in time.
@@ -317,7 +317,8 @@ impl ChaosCluster {
         Ok(())
     }
 
-    /// Starts one more node, which joins the cluster. Returns its number, which is also its id if no earlier join has failed.
+    /// Starts one more node, which joins the cluster. Returns its number, which is also its id if no earlier join has
+    /// failed.
     ///
     /// # Errors
     /// If it cannot be started.
@@ -336,8 +337,8 @@ impl ChaosCluster {
         WayIn::Join(addresses.collect::<Vec<_>>().join(","))
     }
 
-    /// Starts a node with an empty data directory at the addresses of a lost node, with the same way into the cluster. Returns its
-    /// number, which is its id as in [`start_another`](Self::start_another).
+    /// Starts a node with an empty data directory at the addresses of a lost node, with the same way into the cluster.
+    /// Returns its number, which is its id as in [`start_another`](Self::start_another).
     ///
     /// # Errors
     /// If it cannot be started.
@@ -433,8 +434,8 @@ impl ChaosCluster {
         create_topic(client, name, config).await
     }
 
-    /// Describes the first error in the log of each node, apart from those about the archive, whose store has faults of its own.
-    /// A fault may also restart a node that has just been removed, which must refuse to start.
+    /// Describes the first error in the log of each node, apart from those about the archive, whose store has faults of
+    /// its own. A fault may also restart a node that has just been removed, which must refuse to start.
     pub(super) fn logged_errors(&self) -> impl Iterator<Item = String> {
         const EXPECTED: [&str; 2] = ["ERROR quorate_node_broker::archive::", ", was removed from cluster "];
         (1..).zip(&self.nodes).filter_map(|(number, node)| {

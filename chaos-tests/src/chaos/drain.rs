@@ -26,8 +26,8 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 /// By partition.
 type Reads<T> = BTreeMap<PartitionIndex, T>;
 
-/// Reads everything below the current linearizable end offsets: each topic from the leaders, then from each node with replicas
-/// of it.
+/// Reads everything below the current linearizable end offsets: each topic from the leaders, then from each node with
+/// replicas of it.
 ///
 /// # Errors
 /// If that takes too long. The history then records the drain as unfinished, without the records read.

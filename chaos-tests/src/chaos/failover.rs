@@ -61,8 +61,8 @@ pub struct Gaps {
     pub max_seconds: f64,
 }
 
-/// Starts three nodes and a topic with `partitions` partitions of three replicas. Then kills, `rounds` times, a node that
-/// leads a third of them.
+/// Starts three nodes and a topic with `partitions` partitions of three replicas. Then kills, `rounds` times, a node
+/// that leads a third of them.
 ///
 /// # Errors
 /// If the cluster does not come up, or a partition has no leader or takes no records for too long.

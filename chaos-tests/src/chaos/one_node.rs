@@ -67,8 +67,8 @@ pub struct OneNode {
     pub stopped_after_seconds: Option<f64>,
 }
 
-/// Measures for `each` before the fault, and for `each` during it. With `leads` the faulty node leads all partitions, otherwise
-/// none.
+/// Measures for `each` before the fault, and for `each` during it. With `leads` the faulty node leads all partitions,
+/// otherwise none.
 ///
 /// # Errors
 /// If the cluster does not come up or refuses a request.

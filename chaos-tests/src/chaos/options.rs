@@ -112,8 +112,8 @@ pub enum Profile {
     Quick,
     /// Half an hour.
     Full,
-    /// Eight runs of half an hour, each with another seed. A single long run would not work, since its history must fit into
-    /// memory.
+    /// Eight runs of half an hour, each with another seed. A single long run would not work, since its history must fit
+    /// into memory.
     Soak,
 }
 
@@ -255,7 +255,8 @@ impl RunOptions {
         self.simulated.as_ref().map_or(&[], |simulated| &simulated.procedures)
     }
 
-    /// Returns true if the run breaks something that needs an operator's attention. Crashes, pauses and network faults do not.
+    /// Returns true if the run breaks something that needs an operator's attention. Crashes, pauses and network faults
+    /// do not.
     pub(super) fn may_cause_errors(&self) -> bool {
         use NemesisKind::{Damage, DiskErrors, FailSync, FullDisk};
         self.nemeses.iter().any(|kind| matches!(kind, FullDisk | FailSync | DiskErrors | Damage))
@@ -301,7 +302,8 @@ impl RunOptions {
         };
         let features = if cfg!(feature = "librdkafka") { " -F librdkafka" } else { "" };
         format!(
-            "cargo run{build} -p quorate-chaos-tests{features} -- run --seed {} --nemesis {nemeses} --seconds {}{every}{role}{overlap}{size}{netns}{nodes}{clients}{secure}{compaction}{transactions}{key_streams}{archive}{lasting}",
+            "cargo run{build} -p quorate-chaos-tests{features} -- run --seed {} --nemesis {nemeses} --seconds \
+             {}{every}{role}{overlap}{size}{netns}{nodes}{clients}{secure}{compaction}{transactions}{key_streams}{archive}{lasting}",
             self.seed,
             self.faults_for.as_secs()
         )

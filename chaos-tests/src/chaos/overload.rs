@@ -67,8 +67,8 @@ const FILES_BESIDES: u64 = 1_000;
 const SETTINGS: [(&str, &str); 1] = [("QUORATE_LIMITS__CLIENT_CONNECTIONS", "8192")];
 /// Timeout for the nodes to serve a client again after the overload.
 const CALM_MAX: Duration = Duration::from_secs(30);
-/// The most memory that a node may hold with default settings, besides its idle memory: recent frames, appends in flight, entries
-/// of other nodes, and data read for fetches, which may occupy twice its size.
+/// The most memory that a node may hold with default settings, besides its idle memory: recent frames, appends in
+/// flight, entries of other nodes, and data read for fetches, which may occupy twice its size.
 const BUDGET_BYTES: u64 = TAIL_CACHE_BYTES_DEFAULT
     + APPEND_BYTES_IN_FLIGHT_DEFAULT
     + REPLICATION_BYTES_IN_FLIGHT_DEFAULT
@@ -83,7 +83,8 @@ pub struct Overload {
     pub overload_mb_per_second: f64,
     /// The same with ten times as many producers and the slow readers.
     pub with_readers_mb_per_second: f64,
-    /// The share of their time for which the many producers waited for room in their buffers while the slow readers were connected.
+    /// The share of their time for which the many producers waited for room in their buffers while the slow readers
+    /// were connected.
     pub waited: f64,
     /// Records acknowledged in all.
     pub acknowledged: u64,
@@ -120,8 +121,8 @@ impl Overload {
         memory.peak_bytes as f64 / (memory.bytes + self.budget_bytes) as f64
     }
 
-    /// The outcome. Violated if acknowledged records are missing, or if a node used more than `of_budget` times its allowed memory.
-    /// Inconclusive if too few readers were served.
+    /// The outcome. Violated if acknowledged records are missing, or if a node used more than `of_budget` times its
+    /// allowed memory. Inconclusive if too few readers were served.
     #[must_use]
     pub fn outcome(&self, of_budget: f64) -> Outcome {
         if self.stored < self.acknowledged || self.cut_off > 0 || self.of_budget() > of_budget {
@@ -177,8 +178,8 @@ struct Counts {
     polls_failed: AtomicU64,
 }
 
-/// Measures three times for `each` on a new cluster: with few producers, with ten times as many, and with slow readers in addition.
-/// The files of the cluster are below `directory`.
+/// Measures three times for `each` on a new cluster: with few producers, with ten times as many, and with slow readers
+/// in addition. The files of the cluster are below `directory`.
 ///
 /// # Errors
 /// If the cluster does not come up, a node ends, or there is no `/proc`.

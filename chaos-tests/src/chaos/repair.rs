@@ -79,8 +79,8 @@ impl Display for Repair {
     }
 }
 
-/// Writes `mib` MiB and stops one node. Overwrites half of each of its sealed segments, starts it, and waits until it has repaired
-/// them.
+/// Writes `mib` MiB and stops one node. Overwrites half of each of its sealed segments, starts it, and waits until it
+/// has repaired them.
 ///
 /// # Errors
 /// If the cluster does not come up, or the damage is not found or repaired in time.
@@ -188,7 +188,8 @@ fn are_alike(logs: &[ReplicaLog]) -> bool {
     logs.windows(2).all(|pair| end(&pair[0]) > 0 && alike(&pair[0], &pair[1]))
 }
 
-/// Overwrites the middle half of each segment of a log with zeros, except the last two. Returns the number of segments and bytes.
+/// Overwrites the middle half of each segment of a log with zeros, except the last two. Returns the number of segments
+/// and bytes.
 fn overwrite(log: &Path) -> io::Result<(usize, u64)> {
     let mut paths = segment_files(&RealVfs, log)?;
     // The last segment is still written, and opening the log may read from the one before it.

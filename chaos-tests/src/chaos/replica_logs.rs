@@ -12,8 +12,8 @@ use quorate_log_engine::{FrameKind, InspectOptions, InspectedFrame, Vfs, inspect
 use super::{cluster::ChaosCluster, workload::FILES};
 use crate::history::{Call, FNV_OFFSET, LogEntry, Outcome, PartitionKey, Recorder, ReplicaLog, fnv1a};
 
-/// Adds the logs of all replicas of a topic to the history. Returns how many are unreadable. Only logs that were damaged on purpose
-/// may be: a node finds damage when it reads the place, or when it checks the sealed segment.
+/// Adds the logs of all replicas of a topic to the history. Returns how many are unreadable. Only logs that were
+/// damaged on purpose may be: a node finds damage when it reads the place, or when it checks the sealed segment.
 pub(super) fn read(
     cluster: &ChaosCluster,
     topic: u32,

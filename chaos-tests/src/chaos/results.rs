@@ -18,8 +18,8 @@ use super::{
 const TRIES: u32 = 100;
 const BETWEEN_TRIES: Duration = Duration::from_millis(1);
 
-/// The results directory of one run. It holds `report.html`, `verdict.json`, `history.jsonl` and `nemesis.jsonl`, and for each node
-/// its
+/// The results directory of one run. It holds `report.html`, `verdict.json`, `history.jsonl` and `nemesis.jsonl`, and
+/// for each node its
 /// `log` and, unless the run passed, its `data`.
 #[derive(Clone, Debug)]
 pub struct Results {

@@ -13,8 +13,8 @@ use crate::history::{Call, Operation, PartitionKey};
 /// The time after a fault during which the cluster does not count as fault-free yet.
 const UNQUIET_NS: u64 = 2_000_000_000;
 
-/// The 99th percentile of the latencies of acknowledged sends. Counts only producers that may have several batches in flight and
-/// never crash.
+/// The 99th percentile of the latencies of acknowledged sends. Counts only producers that may have several batches in
+/// flight and never crash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Latencies {
     /// Of sends in calm times: without a fault then or in the two seconds before.
@@ -42,8 +42,8 @@ pub(super) fn latencies(history: &[Operation], journal: &[Entry]) -> Latencies {
     Latencies { calm_p99: p99(calm), faults_p99: p99(under_faults) }
 }
 
-/// The start and the latency of each acknowledged send of a lasting producer. Other producers also wait for their own earlier
-/// sends, or for a partition's end.
+/// The start and the latency of each acknowledged send of a lasting producer. Other producers also wait for their own
+/// earlier sends, or for a partition's end.
 fn acknowledged(history: &[Operation]) -> impl Iterator<Item = (u64, u64)> {
     let of_producers = history.iter().filter(|operation| is_lasting_producer(operation.process));
     let acknowledged = of_producers.filter(|operation| operation.call.acknowledged().is_some());
@@ -68,7 +68,8 @@ fn covers(merged: &[(u64, u64)], at: u64) -> bool {
     merged[..begun].last().is_some_and(|(_, to)| at < *to)
 }
 
-/// The 99th percentile of the latencies of acknowledged sends that began in the range `then`, and the number of these sends.
+/// The 99th percentile of the latencies of acknowledged sends that began in the range `then`, and the number of these
+/// sends.
 pub(super) fn p99_between(history: &[Operation], then: Range<u64>) -> (Duration, usize) {
     let times: Vec<u64> = acknowledged(history).filter(|(sent, _)| then.contains(sent)).map(|(_, took)| took).collect();
     let count = times.len();
@@ -81,8 +82,8 @@ fn p99(mut times: Vec<u64>) -> Duration {
     Duration::from_nanos(rank.checked_sub(1).map_or(0, |at| times[at]))
 }
 
-/// The longest time without an acknowledged write on any partition, and the longest such time of a single partition. Counts the
-/// time between the first and the last call of a send.
+/// The longest time without an acknowledged write on any partition, and the longest such time of a single partition.
+/// Counts the time between the first and the last call of a send.
 pub(super) fn longest_gaps(history: &[Operation]) -> (Duration, Duration) {
     let sends = history.iter().filter(|operation| matches!(operation.call, Call::Send { .. } | Call::Append { .. }));
     let invoked: Vec<u64> = sends.clone().map(|operation| operation.invoked_ns).collect();

@@ -252,7 +252,8 @@ impl Display for Verdict {
                 self.by_clients.get(kind).copied().unwrap_or_default();
             writeln!(
                 formatter,
-                "    {kind:<11} {acknowledged} acknowledged, {records_polled} polled, {assignments} assignments, {commits} commits, {anomalies} anomalies"
+                "    {kind:<11} {acknowledged} acknowledged, {records_polled} polled, {assignments} assignments, \
+                 {commits} commits, {anomalies} anomalies"
             )?;
         }
         let Counts { records_drained, replicas_read, replicas, .. } = self.counts;
@@ -269,14 +270,16 @@ impl Display for Verdict {
             let CompactedCounts { writes, scans, scans_with_gaps, tables, reloads } = self.counts.compacted;
             writeln!(
                 formatter,
-                "  compacted     {writes} writes; {scans} scans, {scans_with_gaps} with gaps; {tables} table reads, {reloads} reloads"
+                "  compacted     {writes} writes; {scans} scans, {scans_with_gaps} with gaps; {tables} table reads, \
+                 {reloads} reloads"
             )?;
         }
         if !self.transactions.is_empty() {
             let TransactionCounts { committed, aborted, unknown, inputs, write_cycles } = self.counts.transactions;
             writeln!(
                 formatter,
-                "  transactions  {committed} committed, {aborted} aborted, {unknown} unknown; {inputs} records processed; {write_cycles} in write cycles (G0)"
+                "  transactions  {committed} committed, {aborted} aborted, {unknown} unknown; {inputs} records \
+                 processed; {write_cycles} in write cycles (G0)"
             )?;
         }
         if self.key_streams {
@@ -286,7 +289,8 @@ impl Display for Verdict {
         if let Some(ArchiveCounts { store_faults, points, tiered_reads, restores, records_restored }) = self.archive {
             writeln!(
                 formatter,
-                "  archive       {store_faults} store faults, {points} kept points, {tiered_reads} tiered reads; {restores} restores of {records_restored} records"
+                "  archive       {store_faults} store faults, {points} kept points, {tiered_reads} tiered reads; \
+                 {restores} restores of {records_restored} records"
             )?;
         }
         writeln!(formatter, "  faults        {faults}")?;
@@ -297,7 +301,8 @@ impl Display for Verdict {
         let at_end = self.group_at_end_after.as_secs_f64();
         writeln!(
             formatter,
-            "  after faults  writable in {writable:.2} s, replicas caught up in {converged:.2} s; all consumed {at_end:.2} s after the last send"
+            "  after faults  writable in {writable:.2} s, replicas caught up in {converged:.2} s; all consumed \
+             {at_end:.2} s after the last send"
         )?;
         let Latencies { calm_p99, faults_p99 } = self.latencies;
         let calm = calm_p99.as_secs_f64() * 1e3;

@@ -32,7 +32,8 @@ fn regress(view: &View<'_>, number: u32, group: &Group, findings: &mut Findings)
     }
 }
 
-/// Every record before the committed offset must have been returned to some member, because a group begins at the first record.
+/// Every record before the committed offset must have been returned to some member, because a group begins at the first
+/// record.
 fn skip(view: &View<'_>, number: u32, group: &Group, findings: &mut Findings) {
     let member = group.members.first().copied().unwrap_or_default();
     let mut given = BTreeSet::new();

@@ -8,15 +8,15 @@ use super::{
 };
 use crate::history::Value;
 
-/// The drain must return all records from this offset on. The log begins at 0, or where a trim cut it, even if the outcome of that
-/// trim is unknown.
+/// The drain must return all records from this offset on. The log begins at 0, or where a trim cut it, even if the
+/// outcome of that trim is unknown.
 fn kept_from(view: &View<'_>) -> u64 {
     let first = view.drain.and_then(|drain| drain.first()).map_or(u64::MAX, |(offset, _)| *offset);
     view.trims.iter().map(|trim| trim.before).filter(|before| *before <= first).max().unwrap_or_default()
 }
 
-/// Acknowledged sends whose records the drain did not return although no trim covers them. All acknowledged ones if there was no
-/// drain.
+/// Acknowledged sends whose records the drain did not return although no trim covers them. All acknowledged ones if
+/// there was no drain.
 pub(super) fn missing<'a>(view: &'a View<'_>) -> impl Iterator<Item = (Value, &'a Send<'a>, u64)> {
     let kept_from = kept_from(view);
     let drained = |value: &Value| view.drain.is_none() || view.drained.contains_key(value);

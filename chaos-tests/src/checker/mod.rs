@@ -1,7 +1,7 @@
 //! Checks whether a replicated log could have produced a history. All checks are pure functions of the history.
 //!
-//! Each partition is checked independently, as a `View`, except for transactions. Names and definitions of the anomalies
-//! follow Jepsen's workloads for Kafka and NATS; see [`AnomalyKind::definition`].
+//! Each partition is checked independently, as a `View`, except for transactions. Names and definitions of the
+//! anomalies follow Jepsen's workloads for Kafka and NATS; see [`AnomalyKind::definition`].
 //!
 //! Out of scope: timing, and whether faults were injected, which the run checks.
 

@@ -11,8 +11,8 @@ pub(super) fn judge(view: &View<'_>, findings: &mut Findings) {
     realtime_order(view, findings);
 }
 
-/// The records of a process must lie in the order of its sends. A record with an unknown outcome may come later than that, not
-/// earlier.
+/// The records of a process must lie in the order of its sends. A record with an unknown outcome may come later than
+/// that, not earlier.
 fn nonmonotonic_send(view: &View<'_>, findings: &mut Findings) {
     let mut greatest: Option<(Value, u64)> = None;
     for (value, send) in &view.sends {

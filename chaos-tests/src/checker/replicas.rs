@@ -18,8 +18,8 @@ fn judge_reads(view: &View<'_>, findings: &mut Findings) {
     }
 }
 
-/// Compares the logs entry by entry, up to the last committed entry that both have. Later entries may differ until the next leader
-/// has settled them. Deleted entries may be gone from one replica and still exist on another.
+/// Compares the logs entry by entry, up to the last committed entry that both have. Later entries may differ until the
+/// next leader has settled them. Deleted entries may be gone from one replica and still exist on another.
 fn judge_logs(view: &View<'_>, findings: &mut Findings) {
     let committed = view.known_end();
     let kept_from = view.kept_from(u64::MAX);
@@ -29,8 +29,8 @@ fn judge_logs(view: &View<'_>, findings: &mut Findings) {
     });
 }
 
-/// Compacted logs may begin anywhere, and may end with many entries that take no offset. Two of them must be equal up to
-/// the last entry that has the same term in both.
+/// Compacted logs may begin anywhere, and may end with many entries that take no offset. Two of them must be equal up
+/// to the last entry that has the same term in both.
 pub(super) fn judge_compacted(view: &View<'_>, findings: &mut Findings) {
     compare_logs(view, findings, |(one, theirs), (other, ours)| {
         let begin = theirs.first()?.index.max(ours.first()?.index);
@@ -63,7 +63,8 @@ fn compare_logs(view: &View<'_>, findings: &mut Findings, difference: impl Fn(Lo
     }
 }
 
-/// The committed records must be in the files of a majority. A replica whose files were altered on purpose counts as having them.
+/// The committed records must be in the files of a majority. A replica whose files were altered on purpose counts as
+/// having them.
 fn judge_ends(view: &View<'_>, committed: u64, findings: &mut Findings) {
     let reaches = |log: &&Result<&[LogEntry], &str>| {
         log.is_ok_and(|log| log.last().is_some_and(|entry| entry.end_offset >= committed))

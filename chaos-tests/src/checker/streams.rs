@@ -126,8 +126,8 @@ impl Log<'_> {
         }
     }
 
-    /// Returns the records of a read that has found a version of the key. `None` if the key never had that version, or a
-    /// later one was acknowledged before `known_ns`.
+    /// Returns the records of a read that has found a version of the key. `None` if the key never had that version, or
+    /// a later one was acknowledged before `known_ns`.
     fn expected_read(&self, key: u64, from: Option<u64>, version: Option<u64>, known_ns: u64) -> Option<&[Read]> {
         let records = self.of(key);
         let (seen, later) = records.split_at(records.partition_point(|read| Some(read.0) <= version));

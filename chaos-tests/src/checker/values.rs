@@ -1,4 +1,5 @@
-//! Checks which value is at which offset: `duplicate`, `inconsistent-offsets`, `aborted-read`, `unexpected`, `ack-mismatch`.
+//! Checks which value is at which offset: `duplicate`, `inconsistent-offsets`, `aborted-read`, `unexpected`,
+//! `ack-mismatch`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -202,7 +202,8 @@ impl<'a> View<'a> {
         placed
     }
 
-    /// The offset after the last record known to be committed, because it was acknowledged or read. Deleted records count, too.
+    /// The offset after the last record known to be committed, because it was acknowledged or read. Deleted records
+    /// count, too.
     pub(super) fn known_end(&self) -> u64 {
         let acknowledged = self.acknowledged().map(|(_, _, offset)| offset);
         let drained = self.drain.and_then(|drain| drain.last()).map(|(offset, _)| *offset);

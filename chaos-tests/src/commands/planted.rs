@@ -17,9 +17,9 @@ use super::{fail, run::clients_parser, simulate::simulator};
 use crate::Format;
 
 #[derive(Debug, Args)]
-#[command(after_help = "\
-With each bug, the seeds of `quorate-chaos simulate` run until one fails in a way that is typical of the bug. Without the bug, that \
-seed must pass. The exit code is 1 if a bug is not found, or if a run without one does not pass.")]
+#[command(after_help = "With each bug, the seeds of `quorate-chaos simulate` run until one fails in a way that is \
+     typical of the bug. Without the bug, that seed must pass. The exit code is 1 if a bug is not found, or if a run \
+     without one does not pass.")]
 pub(crate) struct Arguments {
     /// The bugs to activate [default: all that these clients can detect]
     #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = bug_parser())]
@@ -49,8 +49,8 @@ fn bug_parser() -> impl TypedValueParser<Value = PlantedBug> {
         .try_map(|name| PlantedBug::from_name(&name).ok_or("unknown bug"))
 }
 
-/// Returns true if clients of these kinds can detect the bug. Some bugs are in one kind of client, or in a response that
-/// only one kind gets.
+/// Returns true if clients of these kinds can detect the bug. Some bugs are in one kind of client, or in a response
+/// that only one kind gets.
 fn is_seen_by(bug: PlantedBug, clients: &[ClientKind]) -> bool {
     let needed = match bug {
         PlantedBug::RetryWithNewSequence | PlantedBug::StaleEndOffsets | PlantedBug::MissedDeleteUnnoticed => {

@@ -14,8 +14,8 @@ use crate::Format;
 
 /// The least speed of the repair, in MiB per second.
 const RATE_HOLD: f64 = 16.0;
-/// The time limit for finding the damage, in seconds. One pass of the scrubber finds it. A pass begins a minute after the node's
-/// start and takes seconds.
+/// The time limit for finding the damage, in seconds. One pass of the scrubber finds it. A pass begins a minute after
+/// the node's start and takes seconds.
 const FOUND_HOLD: f64 = 75.0;
 
 #[derive(Debug, Args)]

@@ -47,7 +47,8 @@ pub(crate) struct Arguments {
     /// The faults to inject, each at least once [default: all; see `quorate-chaos list`]
     #[arg(long, value_name = "KIND,…", value_delimiter = ',', value_parser = nemesis_parser())]
     nemesis: Vec<NemesisKind>,
-    /// Afterward, inject these faults one at a time, and heal each only once the cluster has coped with it [without a value: all]
+    /// Afterward, inject these faults one at a time, and heal each only once the cluster has coped with it [without a
+    /// value: all]
     #[arg(long, value_name = "FAULT,…", value_delimiter = ',', num_args = 0.., conflicts_with = "shipped")]
     lasting: Option<Vec<LastingFault>>,
     /// The average time between the starts of two faults, including the healing and the quiet period after each

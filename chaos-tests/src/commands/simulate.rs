@@ -81,10 +81,12 @@ pub(crate) struct Arguments {
     /// The procedures with which an operator checks the control plane [default: chosen by the seed]
     #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
     procedure: Vec<Procedure>,
-    /// Instead of the procedures, inject one of these faults, and heal it only once the cluster has coped with it [without a value: any]
+    /// Instead of the procedures, inject one of these faults, and heal it only once the cluster has coped with it
+    /// [without a value: any]
     #[arg(long, value_name = "FAULT,…", value_delimiter = ',', num_args = 0.., conflicts_with = "procedure")]
     lasting: Option<Vec<LastingFault>>,
-    /// Instead of a chaos run, take one cluster through this many events in sequence, and check it after each [without a value: 24]
+    /// Instead of a chaos run, take one cluster through this many events in sequence, and check it after each [without
+    /// a value: 24]
     #[arg(long, value_name = "N", num_args = 0..=1, default_missing_value = "24", conflicts_with_all = CHAOS_OPTIONS,
         value_parser = clap::value_parser!(u32).range(1..=1_000))]
     lifetime: Option<u32>,
@@ -312,7 +314,8 @@ fn run_all(simulator: &Simulator, arguments: &Arguments, output: Format) -> io::
             })
         ),
         Format::Table => say!(
-            "{} of {count} seeds passed{}; {seconds:.0} simulated seconds in {cpu_seconds:.1} CPU seconds, {:.1} per CPU second",
+            "{} of {count} seeds passed{}; {seconds:.0} simulated seconds in {cpu_seconds:.1} CPU seconds, {:.1} per \
+             CPU second",
             count - failed_count,
             if arguments.check_replay { " and replayed" } else { "" },
             seconds / cpu_seconds.max(0.01),

@@ -40,8 +40,9 @@ pub(crate) fn value(writer: u32, number: u64) -> Bytes {
     value.into()
 }
 
-/// Checks that every acknowledged record is there exactly once, at its offset; that no record is a duplicate or was never sent;
-/// that offsets have no gaps from 0 on; and that each producer's order is kept. `consumed` must be in the order of reading.
+/// Checks that every acknowledged record is there exactly once, at its offset; that no record is a duplicate or was
+/// never sent; that offsets have no gaps from 0 on; and that each producer's order is kept. `consumed` must be in the
+/// order of reading.
 ///
 /// # Errors
 /// The first violation, as one line.
@@ -71,7 +72,8 @@ pub(crate) fn check(acknowledged: &[Acknowledged], consumed: &[Consumed]) -> Res
         let found = places.get(&(*writer, *number));
         if found != Some(&(*partition, *offset)) {
             return Err(format!(
-                "record {number} of producer {writer} was acknowledged at partition {partition} offset {offset}, but is at {found:?}"
+                "record {number} of producer {writer} was acknowledged at partition {partition} offset {offset}, but \
+                 is at {found:?}"
             ));
         }
     }

@@ -21,7 +21,8 @@ pub struct Cluster {
     directory: TempDir,
 }
 
-/// A client of the nodes at these addresses, separated by commas. The text can also hold a login, as [`Client::connect`] takes it.
+/// A client of the nodes at these addresses, separated by commas. The text can also hold a login, as
+/// [`Client::connect`] takes it.
 ///
 /// # Panics
 /// If none of them answers within the timeout.
@@ -54,8 +55,8 @@ pub async fn all_up(nodes: &[Node], within: Duration) -> Result<(), String> {
             let client = try_connect(&node.client_address(), PROBE_TIMEOUT).await?;
             let info = client.cluster_info().await.map_err(|error| error.to_string())?;
             let up = info.nodes.iter().filter(|node| node.state == NodeState::Up).count();
-            // Nodes get their ids in the order of the peer addresses. The check of the id matters because the client may ask
-            // another node.
+            // Nodes get their ids in the order of the peer addresses. The check of the id matters because the client
+            // may ask another node.
             let complete = info.answered_by.0 == number && up == nodes.len() && info.metadata_leader.is_some();
             if complete { Ok(()) } else { Err(format!("asked node {number}: {info:?}")) }
         };
@@ -138,8 +139,8 @@ impl Cluster {
         all_up(&self.nodes, FORM_MAX).await
     }
 
-    /// Starts another node without data and returns its index. Its id will be the index plus one, if it joins and no node joined
-    /// before it.
+    /// Starts another node without data and returns its index. Its id will be the index plus one, if it joins and no
+    /// node joined before it.
     pub fn start_another(&mut self, way_in: WayIn) -> usize {
         let ports = free_ports(2);
         let like = &self.nodes[0];

@@ -1,4 +1,5 @@
-//! Runs clusters of real or simulated nodes, sends uniquely identifiable records, and checks the records that are read back.
+//! Runs clusters of real or simulated nodes, sends uniquely identifiable records, and checks the records that are read
+//! back.
 //!
 //! These are test helpers: on failure they panic with the reason and the last log lines of the nodes.
 

@@ -13,8 +13,8 @@ fn poll_interval_max() -> Duration {
 
 static ALONE: Mutex<()> = Mutex::const_new(());
 
-/// Under `cargo test`, lets only one test run at a time, because each runs three nodes on few cores. `make test` gives each test its
-/// own process, and its runner decides how many run at once.
+/// Under `cargo test`, lets only one test run at a time, because each runs three nodes on few cores. `make test` gives
+/// each test its own process, and its runner decides how many run at once.
 pub async fn alone() -> MutexGuard<'static, ()> {
     ALONE.lock().await
 }

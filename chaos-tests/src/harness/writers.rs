@@ -11,7 +11,8 @@ use tokio::{
 
 use super::{Acknowledged, Cluster, check, until};
 
-/// The interval at which each producer sends a record. In virtual time, the records account for most of a test's CPU time.
+/// The interval at which each producer sends a record. In virtual time, the records account for most of a test's CPU
+/// time.
 const PACE: Duration = Duration::from_millis(100);
 /// The number of records that each producer sends to each partition in a burst.
 const BURST_RECORDS: u32 = 4;
@@ -53,7 +54,8 @@ pub struct Writers {
 }
 
 impl Writers {
-    /// Starts `count` producers, each with its own client. They send to all partitions in turn, and are numbered from `first` on.
+    /// Starts `count` producers, each with its own client. They send to all partitions in turn, and are numbered from
+    /// `first` on.
     ///
     /// # Panics
     /// If one cannot be built.
@@ -97,8 +99,8 @@ impl Writers {
         until(&format!("each partition has acknowledged {PROGRESS_RECORDS} records"), within, acknowledged).await;
     }
 
-    /// Sends records to all partitions at once, and returns at the first outcome. A fault that follows interrupts the other
-    /// writes. At the normal pace, it would nearly always fall between two writes.
+    /// Sends records to all partitions at once, and returns at the first outcome. A fault that follows interrupts the
+    /// other writes. At the normal pace, it would nearly always fall between two writes.
     ///
     /// # Panics
     /// If no outcome arrives in time.

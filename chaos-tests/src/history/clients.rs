@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 pub const KAFKA_FROM: u32 = 10_000_000;
 
 /// The error for Kafka clients in a build that has none.
-pub const WITHOUT_LIBRDKAFKA: &str = "this build has no Kafka clients, because the librdkafka feature is disabled; use `cargo run -p quorate-chaos-tests -F librdkafka`";
+pub const WITHOUT_LIBRDKAFKA: &str = "this build has no Kafka clients, because the librdkafka feature is disabled; use \
+     `cargo run -p quorate-chaos-tests -F librdkafka`";
 
 /// A kind of client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

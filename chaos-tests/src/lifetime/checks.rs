@@ -1,5 +1,5 @@
-//! What must hold after each event: the cluster has healed, tolerates as many failures as before, says so, has all records, and keeps
-//! nothing of the past.
+//! What must hold after each event: the cluster has healed, tolerates as many failures as before, says so, has all
+//! records, and keeps nothing of the past.
 
 use std::{path::PathBuf, time::Instant};
 
@@ -139,7 +139,8 @@ fn check_files(machine: &Machine, info: &ClusterInfo) -> Result<(), String> {
     require(files.len() <= files_max, || format!("{} has {} files for {log_count} logs", machine.name, files.len()))
 }
 
-/// Checks the size of a key-value store. Its share of the replicas varies, and the metadata keeps the ID of each removed node.
+/// Checks the size of a key-value store. Its share of the replicas varies, and the metadata keeps the ID of each
+/// removed node.
 fn check_rows(machine: &Machine, info: &ClusterInfo, initial_rows: Option<usize>) -> Result<(), String> {
     let Some((rows, initial)) = machine.node.store_rows().zip(initial_rows) else { return Ok(()) };
     let last_id = info.nodes.iter().map(|node| node.id.0 as usize).max().unwrap_or(0);

@@ -1,4 +1,5 @@
-//! The event in which a topic grows while a node is down, and the machines that could take its replica are too small for it.
+//! The event in which a topic grows while a node is down, and the machines that could take its replica are too small
+//! for it.
 
 use quorate::{Client, Compression, Record, TopicConfig, TopicName};
 

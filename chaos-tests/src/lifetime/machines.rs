@@ -30,7 +30,8 @@ pub(super) struct Machine {
     pub(super) name: String,
     pub(super) rack: &'static str,
     pub(super) node: Node,
-    /// The logs that its node had when it rejoined. Only an operator deletes them, and a simulated disk cannot rename them.
+    /// The logs that its node had when it rejoined. Only an operator deletes them, and a simulated disk cannot rename
+    /// them.
     pub(super) set_aside: Vec<PathBuf>,
     /// True if its storage has failed for long. Its node then keeps the logs of replicas that were rebuilt elsewhere.
     pub(super) has_failed: bool,
@@ -40,7 +41,8 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    /// Returns the ID of the node that is up at its peer address. Until a predecessor counts as down, that is the newer one.
+    /// Returns the ID of the node that is up at its peer address. Until a predecessor counts as down, that is the newer
+    /// one.
     pub(super) fn id(&self, info: &ClusterInfo) -> Result<NodeId, String> {
         let here = info.nodes.iter().filter(|node| node.peer_address.to_string() == self.node.peer_address());
         let up = here.filter(|node| node.state == NodeState::Up).map(|node| node.id).max();

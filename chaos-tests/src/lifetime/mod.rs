@@ -1,8 +1,8 @@
-//! The lifetime of one simulated cluster: dozens of events in sequence, with checks after each. It finds faults that accumulate, which a
-//! run with a few faults on a new cluster cannot. See `docs/internals/simulation.md`.
+//! The lifetime of one simulated cluster: dozens of events in sequence, with checks after each. It finds faults that
+//! accumulate, which a run with a few faults on a new cluster cannot. See `docs/internals/simulation.md`.
 //!
-//! `machines.rs` runs the nodes, `workload.rs` the topics, `events.rs`, `growth.rs` and `rollouts.rs` have what happens to them, and
-//! `checks.rs` what must hold afterward.
+//! `machines.rs` runs the nodes, `workload.rs` the topics, `events.rs`, `growth.rs` and `rollouts.rs` have what happens
+//! to them, and `checks.rs` what must hold afterward.
 
 mod checks;
 mod events;
@@ -34,8 +34,8 @@ struct Lifetime {
     initial_rows: Option<usize>,
 }
 
-/// Runs a cluster through `count` events of these kinds, or of all if there are none. `report` gets a line for each. The nodes' logs
-/// are written to the current directory.
+/// Runs a cluster through `count` events of these kinds, or of all if there are none. `report` gets a line for each.
+/// The nodes' logs are written to the current directory.
 ///
 /// # Errors
 /// The first violation, with the event after which it was found.

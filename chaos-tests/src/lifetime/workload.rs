@@ -58,8 +58,8 @@ impl Workload {
         topic.map(|topic| &topic.name).ok_or_else(|| "all topics tolerate a failure".to_owned())
     }
 
-    /// Deletes the topics that have no majority without a lost node, and returns their replication factors. Healing leaves that decision
-    /// to the operator.
+    /// Deletes the topics that have no majority without a lost node, and returns their replication factors. Healing
+    /// leaves that decision to the operator.
     pub(super) async fn delete_topics_of(&mut self, client: &Client, lost: NodeId) -> Result<Vec<u32>, String> {
         let mut deleted = Vec::new();
         for topic in std::mem::take(&mut self.topics) {
@@ -75,8 +75,8 @@ impl Workload {
         Ok(deleted)
     }
 
-    /// Checks that each partition has acknowledged a record that was sent after `since`. With `is_degraded`, only those that tolerate a
-    /// failure must have.
+    /// Checks that each partition has acknowledged a record that was sent after `since`. With `is_degraded`, only those
+    /// that tolerate a failure must have.
     pub(super) fn has_progress(&self, since: Instant, is_degraded: bool) -> Result<(), String> {
         for topic in self.topics.iter().filter(|topic| !is_degraded || topic.replication_factor >= TOLERANT_FROM) {
             let acknowledged = topic.acknowledged.borrow();
@@ -99,7 +99,8 @@ impl Workload {
     }
 }
 
-/// Sends to the partitions in turn. After a failure, a new producer continues, because the failed record may still be appended.
+/// Sends to the partitions in turn. After a failure, a new producer continues, because the failed record may still be
+/// appended.
 async fn produce(client: Client, topic: TopicName, acknowledged: Acknowledgments) {
     for writer in 0.. {
         tokio::time::sleep(PACE).await;

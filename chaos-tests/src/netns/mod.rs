@@ -21,8 +21,8 @@ const INSIDE: &str = "CHAOS_INSIDE_NAMESPACES";
 /// Mounts a new `/run` first: named namespaces are kept below it, and the user may not write to the system's.
 const ENTER: &str = "mount -t tmpfs tmpfs /run && exec \"$0\" \"$@\"";
 /// Tries once everything that a router needs.
-const TRY: &str = "mount -t tmpfs tmpfs /run && ip netns add one && ip link add one0 type veth peer name one1 netns one \
-    && ip rule add priority 100 iif one0 to 10.83.1.2/32 blackhole && nsenter --net=/run/netns/one true";
+const TRY: &str = "mount -t tmpfs tmpfs /run && ip netns add one && ip link add one0 type veth peer name one1 netns \
+     one && ip rule add priority 100 iif one0 to 10.83.1.2/32 blackhole && nsenter --net=/run/netns/one true";
 
 /// Returns true if this process runs in its own namespaces.
 #[must_use]

@@ -47,7 +47,8 @@ impl Disk {
         }
     }
 
-    /// The part of a write that reaches the disk at once, if any: whole sectors, from its beginning or from somewhere within.
+    /// The part of a write that reaches the disk at once, if any: whole sectors, from its beginning or from somewhere
+    /// within.
     fn torn(&self, position: u64, size: u64) -> Option<(u64, u64)> {
         let mut random = self.tears.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner);
         if size == 0 || !random.chance(1, TORN_ONCE_IN) {

@@ -110,8 +110,8 @@ impl Vfs for PowerLossVfs {
         self.open(path)
     }
 
-    /// Supports only what the log engine does: renaming an unfinished or a trimmed file. After a power cut, a replaced file is
-    /// back, and the renamed one, which nobody reads, is gone.
+    /// Supports only what the log engine does: renaming an unfinished or a trimmed file. After a power cut, a replaced
+    /// file is back, and the renamed one, which nobody reads, is gone.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut names = self.names();
         if names.created.contains(to) {

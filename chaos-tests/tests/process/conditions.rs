@@ -112,7 +112,8 @@ async fn a_node_that_cannot_serve_clients_says_so_wherever_it_is_asked() {
     until_healthy(&cli).await;
 
     cluster.nodes[1].set_faults(NodeFaults { writes_fail: true, ..NodeFaults::default() }).unwrap();
-    // A replica notices only when it writes, and the fault may begin after the first try. So each look brings something to write.
+    // A replica notices only when it writes, and the fault may begin after the first try. So each look brings something
+    // to write.
     until("the node tells of its replicas", TOLD_WITHIN, async || {
         cli.run(&["--timeout", "2s", "produce", "orders"], b"one\n").await;
         told(&client, 2, |found| found.unhealthy && found.kind.ends_with("replicas_failed")).await

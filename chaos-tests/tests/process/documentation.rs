@@ -1,8 +1,8 @@
 //! Runs every command of the README and the pages in `docs/`, in order, in one shell per page, and checks their links.
 //!
-//! The commands come from the blocks marked `sh`. [`CHANGES`] lists replacements for those that cannot run here, with the reasons.
-//! A test fails if a command fails, if the lines after "The output ends with:" are not printed,
-//! or if one of the changes is not needed any more.
+//! The commands come from the blocks marked `sh`. [`CHANGES`] lists replacements for those that cannot run here, with
+//! the reasons. A test fails if a command fails, if the lines after "The output ends with:" are not printed, or if one
+//! of the changes is not needed any more.
 
 use std::{
     fs,

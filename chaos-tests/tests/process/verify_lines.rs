@@ -1,5 +1,5 @@
-//! Tests both checkers of numbered lines on the stream of a cluster: `quorate-chaos verify-lines`, and the awk program that the
-//! demonstration uses instead.
+//! Tests both checkers of numbered lines on the stream of a cluster: `quorate-chaos verify-lines`, and the awk program
+//! that the demonstration uses instead.
 
 use std::{fs, path::Path};
 

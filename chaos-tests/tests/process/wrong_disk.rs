@@ -1,4 +1,5 @@
-//! Volumes that are mounted late, not at all, or in an old state. To a node, a rename looks like a mount, and it needs no privileges.
+//! Volumes that are mounted late, not at all, or in an old state. To a node, a rename looks like a mount, and it needs
+//! no privileges.
 
 use std::{
     collections::BTreeMap,

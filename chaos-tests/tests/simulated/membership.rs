@@ -82,7 +82,8 @@ async fn add(cluster: &mut Cluster) {
 
 /// Removes a node, and waits until it is unregistered.
 async fn unregister(client: &Client, id: u64, departure: Departure) {
-    // Each node decides independently when another is down, and the one that gets this request may be the last to do so.
+    // Each node decides independently when another is down, and the one that gets this request may be the last to do
+    // so.
     let accepted = async || match client.remove_node(NodeId(id), Some(departure)).await {
         Err(error) if error.to_string().contains("it is not dead") => Err(error.to_string()),
         result => Ok(result),

@@ -51,8 +51,9 @@ async fn metadata_leader(client: &Client) -> Option<usize> {
     info.metadata_leader.map(|node| node.0 as usize - 1)
 }
 
-/// Kills the metadata leader as soon as a move is at this step. Returns the victim, and whether the other nodes still saw the step
-/// afterwards: then no new leader had continued the move yet. `begin` is called once the step can be observed.
+/// Kills the metadata leader as soon as a move is at this step. Returns the victim, and whether the other nodes still
+/// saw the step afterwards: then no new leader had continued the move yet. `begin` is called once the step can be
+/// observed.
 async fn kill_at(cluster: &mut Cluster, step: MoveStep, begin: impl AsyncFnOnce()) -> Option<(bool, usize)> {
     let client = cluster.client().await;
     let victim = metadata_leader(&client).await?;
@@ -101,7 +102,8 @@ async fn the_metadata_leader_is_killed_during(step: MoveStep) {
     let mut stays = false;
     for attempt in 1.. {
         assert!(attempt <= ATTEMPTS, "each time the move had gone on before the leader was dead");
-        // By this client, so that no node answers it from older metadata: a killed one restarts with those, and has no tasks.
+        // By this client, so that no node answers it from older metadata: a killed one restarts with those, and has no
+        // tasks.
         let remove = async || client.remove_node(NodeId(4), Some(Departure::Serving)).await.unwrap();
         if step == MoveStep::TakingBack {
             remove().await;

@@ -1,5 +1,5 @@
-//! Old records are deleted on all nodes, and a node that was down catches up. Also tests positions by time and reads from
-//! followers.
+//! Old records are deleted on all nodes, and a node that was down catches up. Also tests positions by time and reads
+//! from followers.
 
 use std::{
     ops::Range,
@@ -100,7 +100,8 @@ async fn a_topic_keeps_so_many_bytes_and_a_node_that_was_down_follows() {
     cluster.nodes.iter_mut().for_each(Node::kill_9);
     cluster.nodes.iter_mut().for_each(Node::start);
     cluster.wait_until_up().await;
-    // Only the end offset waits until the leader has applied all that was committed. Before, it may not know of the last trim.
+    // Only the end offset waits until the leader has applied all that was committed. Before, it may not know of the
+    // last trim.
     assert_eq!(client.offset(&topic, 0, quorate::OffsetQuery::Last).await.unwrap(), 10_000);
     assert!(log_start(&client, &topic).await >= start);
     produce(&client, &topic, 10_000..10_010).await;

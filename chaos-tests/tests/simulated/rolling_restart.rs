@@ -1,4 +1,5 @@
-//! A rolling restart of all nodes under load causes no client errors, and the readiness probe says when it may continue.
+//! A rolling restart of all nodes under load causes no client errors, and the readiness probe says when it may
+//! continue.
 
 use quorate_chaos_tests::harness::{Cluster, Node, NodeKind, Reader, assert_exactly_once, until, wait_until_healthy};
 use quorate_chaos_tests::node_faults::NodeFaults;

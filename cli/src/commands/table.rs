@@ -89,8 +89,8 @@ pub(crate) async fn run(context: &Context, args: TableArgs) -> Result<(), Failur
     }
     if let misplaced @ 1.. = quorate_views::misplaced_keys(&entries, info.config.partitions) {
         warn_of_incomplete(&format!(
-            "{misplaced} of the keys are outside the partition of the default partitioner; if partitions were added or producers use \
-             different partitioners, a newer value or a tombstone may be in another partition"
+            "{misplaced} of the keys are outside the partition of the default partitioner; if partitions were added or \
+             producers use different partitioners, a newer value or a tombstone may be in another partition"
         ));
     }
     let mut writer = RecordWriter::new(topic.to_string(), format, Some(&args.null), None)?;

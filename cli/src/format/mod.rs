@@ -46,7 +46,8 @@ pub(crate) enum Piece {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FormatError {
     #[error(
-        "unknown format specifier %{0}: use %t topic, %p partition, %o offset, %k key, %v value, %d timestamp in ms, %h headers, %% for a percent sign"
+        "unknown format specifier %{0}: use %t topic, %p partition, %o offset, %k key, %v value, %d timestamp in ms, \
+         %h headers, %% for a percent sign"
     )]
     Letter(char),
     #[error(transparent)]

@@ -1,7 +1,7 @@
 //! A cluster of real `quorate-node` processes on loopback: its saved state, its processes and its ports.
 //!
-//! Invariant: signals go only to processes that are recorded in `cluster.json`, after a check that the process with that
-//! id is still the recorded one.
+//! Invariant: signals go only to processes that are recorded in `cluster.json`, after a check that the process with
+//! that id is still the recorded one.
 
 pub(crate) mod binary;
 pub(crate) mod log_file;

@@ -1,4 +1,5 @@
-//! Tests retention, trims, reads by time and lagging replicas with the fake node, and compaction, key streams and transactions with real nodes.
+//! Tests retention, trims, reads by time and lagging replicas with the fake node, and compaction, key streams and
+//! transactions with real nodes.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

@@ -1,4 +1,5 @@
-//! Test support: a cluster of one fake node or of real nodes, run by `quorate local`, and helpers that run the CLI against it.
+//! Test support: a cluster of one fake node or of real nodes, run by `quorate local`, and helpers that run the CLI
+//! against it.
 
 #[path = "../../../sdk/testing/src/ports.rs"]
 mod ports;

@@ -1,8 +1,8 @@
 //! Test support that pins the layout of stored types. `docs/internals/formats.md` lists its uses.
 //!
 //! bincode identifies fields and variants by position, so a round trip still passes after two of them are swapped. This
-//! crate describes a type by the calls that its `Deserialize` implementation makes. The `serde-reflection` crate does the
-//! same, but cannot trace private nested enums, or strings that have different validation rules.
+//! crate describes a type by the calls that its `Deserialize` implementation makes. The `serde-reflection` crate does
+//! the same, but cannot trace private nested enums, or strings that have different validation rules.
 
 mod trace;
 
@@ -28,8 +28,8 @@ pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Compares a set of lines with a file, whose path is relative to the package. `make expectations` adds new lines to the
-/// file, but never changes or removes one.
+/// Compares a set of lines with a file, whose path is relative to the package. `make expectations` adds new lines to
+/// the file, but never changes or removes one.
 ///
 /// # Panics
 /// If they differ.

@@ -1,8 +1,8 @@
 //! Deliberate bugs that the chaos tests must find.
 //!
-//! Other crates depend on this one only with their feature `planted-bugs`, which no normal build enables. Where the feature
-//! is on, a planted bug replaces the correct code. One build contains all bugs; [`VARIABLE`] activates at most one per
-//! process.
+//! Other crates depend on this one only with their feature `planted-bugs`, which no normal build enables. Where the
+//! feature is on, a planted bug replaces the correct code. One build contains all bugs; [`VARIABLE`] activates at most
+//! one per process.
 
 use std::sync::OnceLock;
 

@@ -15,8 +15,8 @@ const TRANSACTION_MARK: &str = "transaction:";
 /// The prefix of the stream pattern of an append-only permission.
 const APPEND_MARK: &str = "append:";
 
-/// One permission on a resource: `read shop/orders`, `append logs/*`, `manage shop/*`, `read group:billing`, `write transaction:billing-*`,
-/// `monitor`, `admin`.
+/// One permission on a resource: `read shop/orders`, `append logs/*`, `manage shop/*`, `read group:billing`,
+/// `write transaction:billing-*`, `monitor`, `admin`.
 ///
 /// Applications match on this enum, so it gets no further variant: see [`Grant::transactions`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -70,8 +70,8 @@ impl From<StoredGrant> for Grant {
 pub enum GrantError {
     /// The permission is unknown.
     #[error(
-        "{found:?} is not a valid permission: use read, append, write or manage with a topic, such as 'read shop/*', write \
-        with a transactional id, such as 'write transaction:billing-*', or monitor, or admin"
+        "{found:?} is not a valid permission: use read, append, write or manage with a topic, such as 'read shop/*', \
+         write with a transactional id, such as 'write transaction:billing-*', or monitor, or admin"
     )]
     Unknown {
         /// The text found.
@@ -123,7 +123,8 @@ impl Grant {
         }
     }
 
-    /// Returns the permission to write records to these topics, but not to read any. It is represented like [`Grant::transactions`].
+    /// Returns the permission to write records to these topics, but not to read any. It is represented like
+    /// [`Grant::transactions`].
     #[must_use]
     pub fn append(TopicPattern { stream, topic }: TopicPattern) -> Self {
         Self::Topics(

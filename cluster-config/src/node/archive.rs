@@ -11,8 +11,8 @@ use crate::{Address, bounds, moment, text::size};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ArchiveConfig {
-    /// The location of [backups](../operations/backup.md): `s3://BUCKET/PATH`, or the absolute path of a directory. All nodes must reach
-    /// the same files through it, for example on a network file system. Default: none.
+    /// The location of [backups](../operations/backup.md): `s3://BUCKET/PATH`, or the absolute path of a directory. All
+    /// nodes must reach the same files through it, for example on a network file system. Default: none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
     /// The URL of an S3-compatible server, such as `https://minio.internal:9000`. Default: Amazon S3.
@@ -23,8 +23,8 @@ pub struct ArchiveConfig {
     /// The PEM file with the CA of the endpoint. Default: the CAs of the system.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ca_file: Option<PathBuf>,
-    /// The [source of the credentials](../operations/backup.md#s3) for a bucket: `file:PATH`, `env`, `web-identity` or `instance`. There is
-    /// no default.
+    /// The [source of the credentials](../operations/backup.md#s3) for a bucket: `file:PATH`, `env`, `web-identity` or
+    /// `instance`. There is no default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials: Option<String>,
     /// The rate at which the node uploads, in bytes per second. Default 100 MiB per two cores, bounds 1 KiB to 1 TiB.
@@ -36,8 +36,8 @@ pub struct ArchiveConfig {
     /// The memory for records that readers of tiered topics download. Default 128 MiB, bounds 1 MiB to 1 TiB.
     #[serde(with = "size")]
     pub cache_bytes: u64,
-    /// The archive from which a new cluster is restored: an `archive.url`, or the directory of one cluster in it. Set it
-    /// on all nodes, until `quorate archive status` shows that it is no longer needed.
+    /// The archive from which a new cluster is restored: an `archive.url`, or the directory of one cluster in it. Set
+    /// it on all nodes, until `quorate archive status` shows that it is no longer needed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restore_from: Option<String>,
     /// The time up to which the cluster is restored, such as `2027-01-31T12:00` or `@-2h`. Default: the newest point.

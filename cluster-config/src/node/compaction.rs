@@ -22,8 +22,8 @@ pub struct CompactionConfig {
     /// 5 s, bounds 10 ms to 1 day.
     #[serde(with = "duration")]
     pub check_interval: Duration,
-    /// The total rate at which the compaction passes of the node read, in bytes per second. Default 32 MiB per two cores,
-    /// bounds 1 KiB to 1 TiB; 0 means unlimited.
+    /// The total rate at which the compaction passes of the node read, in bytes per second. Default 32 MiB per two
+    /// cores, bounds 1 KiB to 1 TiB; 0 means unlimited.
     #[serde(with = "size")]
     pub bytes_per_second: u64,
     /// The memory in which compaction tracks keys and obsolete records. The node runs up to two passes, and each gets

@@ -78,7 +78,8 @@ pub enum NodeConfigError {
     },
     /// More than one of `seeds`, `join` and `standby` is set.
     #[error(
-        "{one} and {other} are both set: a node either forms a cluster with its seeds, or joins one, or waits to be added to one; keep one of them"
+        "{one} and {other} are both set: a node either forms a cluster with its seeds, or joins one, or waits to be \
+         added to one; keep one of them"
     )]
     WaysIn {
         /// One of the settings.

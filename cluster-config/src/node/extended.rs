@@ -21,8 +21,8 @@ const REBUILD_AFTER_BOUNDS: RangeInclusive<Duration> = Duration::from_secs(10)..
 pub struct ExtendedConfig {
     /// The response to failed nodes.
     pub healing: HealingConfig,
-    /// A directory on which a separate file system must be mounted, or the node does not start. Without it, a node whose volume
-    /// is not mounted finds an empty data directory, and joins as a new node.
+    /// A directory on which a separate file system must be mounted, or the node does not start. Without it, a node
+    /// whose volume is not mounted finds an empty data directory, and joins as a new node.
     pub required_mount: Option<PathBuf>,
 }
 
@@ -31,9 +31,9 @@ pub struct ExtendedConfig {
 #[serde(default)]
 #[non_exhaustive]
 pub struct HealingConfig {
-    /// The time for which a node must be down, or unable to store records, before its replicas are rebuilt on other nodes.
-    /// `off` disables rebuilds, and the rejoining of damaged nodes. The value of the metadata leader applies, so use the same one
-    /// on all nodes. Default 15 min, bounds 10 s to 30 days.
+    /// The time for which a node must be down, or unable to store records, before its replicas are rebuilt on other
+    /// nodes. `off` disables rebuilds, and the rejoining of damaged nodes. The value of the metadata leader applies, so
+    /// use the same one on all nodes. Default 15 min, bounds 10 s to 30 days.
     #[serde(deserialize_with = "duration_or_off")]
     pub rebuild_after: Option<Duration>,
 }

@@ -44,8 +44,8 @@ pub struct LimitsConfig {
     /// partitions for up to that long. Default 1 hour, bounds 1 second to 1 day.
     #[serde(with = "duration")]
     pub transaction_timeout: Duration,
-    /// The memory for the newest rows of all key indexes; the others are in files. It does not limit the number of keys.
-    /// Default 64 MiB, bounds 1 KiB to 64 GiB.
+    /// The memory for the newest rows of all key indexes; the others are in files. It does not limit the number of
+    /// keys. Default 64 MiB, bounds 1 KiB to 64 GiB.
     #[serde(with = "size")]
     pub key_index_memory: u64,
 }

@@ -155,11 +155,13 @@ mod tests {
             ("a=127.0.0.1:7301", "the listener a and http_listen collide at 127.0.0.1:7301: give them different ports"),
             (
                 "a=0.0.0.0:1",
-                "clients cannot connect to 0.0.0.0:1: give the listener a an advertise address of this node they can reach",
+                "clients cannot connect to 0.0.0.0:1: give the listener a an advertise address of this node they can \
+                 reach",
             ),
             (
                 "a=b:1 advertise=[::]:1",
-                "clients cannot connect to [::]:1: give the listener a an advertise address of this node they can reach",
+                "clients cannot connect to [::]:1: give the listener a an advertise address of this node they can \
+                 reach",
             ),
             (
                 "a=b:1 advertise=127.0.0.1:7101",
@@ -167,7 +169,8 @@ mod tests {
             ),
             (
                 "a=b:1 advertise=127.0.0.1:7201",
-                "the listener a and peer_advertise are both advertised at 127.0.0.1:7201: advertise different addresses",
+                "the listener a and peer_advertise are both advertised at 127.0.0.1:7201: advertise different \
+                 addresses",
             ),
             (
                 "a=b:1 advertise=x:1,c=b:2 advertise=x:1",

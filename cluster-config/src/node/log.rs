@@ -33,8 +33,8 @@ pub struct LogConfig {
     /// days.
     #[serde(with = "duration")]
     pub scrub_interval: Duration,
-    /// The space kept free on the disk of the replicas for trims, membership changes and votes. While less space is free,
-    /// the node rejects client writes. Default 1 GiB, bounds 16 MiB to 1 TiB; 0 disables the check.
+    /// The space kept free on the disk of the replicas for trims, membership changes and votes. While less space is
+    /// free, the node rejects client writes. Default 1 GiB, bounds 16 MiB to 1 TiB; 0 disables the check.
     #[serde(with = "size")]
     pub reserve_bytes: u64,
 }

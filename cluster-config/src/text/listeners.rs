@@ -13,7 +13,8 @@ pub(crate) enum ListenersTextError {
     #[error("{0:?} is not a valid listener: use NAME=HOST:PORT, then optionally advertise=HOST:PORT and stream=NAME")]
     Listener(String),
     #[error(
-        "{word:?} after the listener {name} is neither advertise=HOST:PORT nor stream=NAME: separate listeners by commas"
+        "{word:?} after the listener {name} is neither advertise=HOST:PORT nor stream=NAME: separate listeners by \
+         commas"
     )]
     Word { name: Name, word: String },
     #[error("the listener {name} has {key} more than once: keep one of them")]
@@ -129,7 +130,8 @@ mod tests {
             ("a=b:1 advertise=", "\"\" is not a valid address, the port is missing: "),
             (
                 "a=b:1 c=d:2",
-                "\"c=d:2\" after the listener a is neither advertise=HOST:PORT nor stream=NAME: separate listeners by commas",
+                "\"c=d:2\" after the listener a is neither advertise=HOST:PORT nor stream=NAME: separate listeners by \
+                 commas",
             ),
             ("a=b:1 stream=s stream=t", "the listener a has stream more than once: keep one of them"),
         ] {

@@ -1,5 +1,5 @@
-//! Limits that may be absent. In text formats an absent limit is written `unlimited`. Binary formats do not describe their
-//! content, so they store a plain `Option`.
+//! Limits that may be absent. In text formats an absent limit is written `unlimited`. Binary formats do not describe
+//! their content, so they store a plain `Option`.
 
 /// The notation for an absent limit.
 const UNLIMITED: &str = "unlimited";

@@ -44,14 +44,15 @@ impl TopicOptionChanges {
         self.set(super::INDEX_KEYS, true)
     }
 
-    /// Sets `protected`: the topic rejects deletion, trims and a shorter retention, and has no default retention limits.
+    /// Sets `protected`: the topic rejects deletion, trims and a shorter retention, and has no default retention
+    /// limits.
     #[must_use]
     pub fn protected(self) -> Self {
         self.set(super::PROTECTED, true)
     }
 
-    /// Makes the topic tiered: a replica keeps at least these many bytes or the records of this time on disk, whichever is less.
-    /// Older records are read from the archive. `None` is no limit.
+    /// Makes the topic tiered: a replica keeps at least these many bytes or the records of this time on disk, whichever
+    /// is less. Older records are read from the archive. `None` is no limit.
     #[must_use]
     pub fn tiered(self, time: Option<std::time::Duration>, bytes: Option<u64>) -> Self {
         let limit = |value: Option<u128>| value.map_or(-1, |value| i64::try_from(value).unwrap_or(i64::MAX));

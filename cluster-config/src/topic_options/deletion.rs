@@ -10,8 +10,8 @@ use crate::{
 };
 
 impl TopicOptionChanges {
-    /// Adds the retention limits that a user has chosen for a new topic, if they equal the defaults. A limit that is not set as an
-    /// option would count as a default, which some kinds of topics lose.
+    /// Adds the retention limits that a user has chosen for a new topic, if they equal the defaults. A limit that is
+    /// not set as an option would count as a default, which some kinds of topics lose.
     #[must_use]
     pub fn with_chosen_limits(mut self, config: &TopicConfig, has_time: bool, has_size: bool) -> Self {
         for (name, is_chosen) in [(RETENTION_MS, has_time), (RETENTION_BYTES, has_size)] {
@@ -25,7 +25,8 @@ impl TopicOptionChanges {
 }
 
 impl TopicOptions {
-    /// Removes the default retention limits from a new topic that keeps histories: one that is tiered, or indexed but not compacted.
+    /// Removes the default retention limits from a new topic that keeps histories: one that is tiered, or indexed but
+    /// not compacted.
     ///
     /// Clients call this. A node cannot tell whether a released client has chosen a limit that equals the default.
     pub fn adapt_defaults(&self, config: &mut TopicConfig) {
@@ -58,7 +59,8 @@ impl TopicOptions {
         }
     }
 
-    /// Returns a warning for each setting that another one overrides. `is_given` selects the options that the user has just set.
+    /// Returns a warning for each setting that another one overrides. `is_given` selects the options that the user has
+    /// just set.
     pub fn contradictions(
         &self,
         topic: &TopicName,
@@ -68,8 +70,8 @@ impl TopicOptions {
         let lacks = |setting: &str, lacking: &str| {
             let policy = if self.is_compacted() || self.has_retention() { "compact,delete" } else { lacking };
             format!(
-                "{setting} has no effect, because the cleanup policy of topic {topic} does not include {lacking}; to apply \
-                 it, run `quorate topic alter {topic} --cleanup-policy {policy}`"
+                "{setting} has no effect, because the cleanup policy of topic {topic} does not include {lacking}; to \
+                 apply it, run `quorate topic alter {topic} --cleanup-policy {policy}`"
             )
         };
         let time = config.retention_time;
@@ -97,7 +99,8 @@ impl TopicOptions {
         ] {
             if exceeds && self.has_retention() {
                 warnings.push(format!(
-                    "{name} exceeds the retention {limit} of topic {topic}, which deletes the records earlier; raise the retention {limit}"
+                    "{name} exceeds the retention {limit} of topic {topic}, which deletes the records earlier; raise \
+                     the retention {limit}"
                 ));
             }
         }

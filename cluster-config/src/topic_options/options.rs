@@ -132,7 +132,8 @@ impl TopicOptions {
     /// on the table: see [`TopicOptionChanges::checked`].
     ///
     /// A compacted topic loses the default size limit, which would delete live keys. A limit of exactly that size must
-    /// be set as the option `retention.bytes`. A topic that becomes protected loses both default limits in the same way.
+    /// be set as the option `retention.bytes`. A topic that becomes protected loses both default limits in the same
+    /// way.
     ///
     /// # Errors
     /// If the options become too large, contradict each other, or do not suit `config`. Both must then be discarded.

@@ -102,8 +102,8 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
     option(
         INDEX_KEYS,
         Boolean,
-        "Whether the topic has an index by key, which makes reads of one key fast and allows conditions on a key. Each key \
-         must be in the partition of the default partitioner, and no partitions can be added.",
+        "Whether the topic has an index by key, which makes reads of one key fast and allows conditions on a key. Each \
+         key must be in the partition of the default partitioner, and no partitions can be added.",
         Implemented,
     )
     .default("false")

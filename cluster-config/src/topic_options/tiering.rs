@@ -34,7 +34,8 @@ impl TopicOptions {
     pub(super) fn check_tiering(&self, was_tiered: bool) -> Result<(), TopicOptionError> {
         Err(TopicOptionError::Tiered(match self.is_tiered() {
             false if was_tiered => {
-                "stays tiered, because records may exist only in the archive; to keep new records on disk, remove its local limits"
+                "stays tiered, because records may exist only in the archive; to keep new records on disk, remove its \
+                 local limits"
             }
             true if self.is_compacted() => {
                 "cannot be compacted; such topics keep all records on disk, and are only backed up"

@@ -93,7 +93,8 @@ pub(super) async fn compaction(
     tag = "topics",
     params(
         OfTopic,
-        ("wait" = Option<String>, Query, description = "The maximum time to wait until `done` is true, at most `1h`. Default: no waiting", example = "10s"),
+        ("wait" = Option<String>, Query, description = "The maximum time to wait until `done` is true, at most `1h`. \
+             Default: no waiting", example = "10s"),
     ),
     responses(
         (status = 200, description = "The request was committed in all partitions", body = RequestedPasses),

@@ -1,5 +1,5 @@
-//! Consumer group lag, computed from the end offsets that nodes have reported: at most two requests per group, and none per
-//! partition.
+//! Consumer group lag, computed from the end offsets that nodes have reported: at most two requests per group, and none
+//! per partition.
 
 use futures::{StreamExt, stream};
 use quorate::{Client, Error, GroupInfo, GroupSummary};

@@ -107,7 +107,8 @@ pub(super) enum Removal {
     params(
         OfNode,
         ("dead" = Option<bool>, Query, description = "The node is permanently lost"),
-        ("cancel" = Option<bool>, Query, description = "Cancel the removal. Replicas that have already been reassigned are not moved back"),
+        ("cancel" = Option<bool>, Query, description = "Cancel the removal. Replicas that have already been reassigned \
+             are not moved back"),
     ),
     responses(
         (status = 200, description = "The removal has been scheduled or canceled", body = Removal),

@@ -149,7 +149,8 @@ pub(super) async fn delete(
     Ok(Line(OffsetsDeletedView { group: group.as_str().to_owned(), topic: topic.to_string(), partitions }))
 }
 
-/// Resolves a position in each of `partitions` to an offset between the first retained offset and the last stable offset.
+/// Resolves a position in each of `partitions` to an offset between the first retained offset and the last stable
+/// offset.
 async fn offsets(
     caller: &Caller,
     topic: &TopicInfo,
@@ -187,7 +188,8 @@ async fn offsets(
     planned.map_err(|error| match error {
         ResetError::Lookup(error) => error.into(),
         ResetError::OutOfRange { partition, offset, first, end } => Problem::malformed(format!(
-            "offset {offset} is out of range for partition {partition} of topic {}: use an offset between {first} and {end}",
+            "offset {offset} is out of range for partition {partition} of topic {}: use an offset between {first} and \
+             {end}",
             topic.name
         )),
     })

@@ -60,7 +60,8 @@ pub(super) async fn trim(
     let client = &caller.client;
     let missing = || {
         Problem::malformed(
-            "the field before is missing: specify the first record to keep, as in {\"before\": 5000} or {\"before\": \"@-7d\"}",
+            "the field before is missing: specify the first record to keep, as in {\"before\": 5000} or {\"before\": \
+             \"@-7d\"}",
         )
     };
     let Trim { before, by } = given.parsed()?;
@@ -152,7 +153,9 @@ pub(super) async fn recover(
     let Recovery { accept_data_loss, from } = given.parsed()?;
     if !accept_data_loss {
         return Err(Problem::malformed(format!(
-            "start the missing nodes if you can, because a recovery loses the records that exist only on them: see /v1/topics/{}/outlook for details; only if they are permanently lost, send {{\"accept_data_loss\": true}}",
+            "start the missing nodes if you can, because a recovery loses the records that exist only on them: see \
+             /v1/topics/{}/outlook for details; only if they are permanently lost, send {{\"accept_data_loss\": \
+             true}}",
             topic.to_string().replace('/', ":")
         )));
     }
@@ -173,7 +176,9 @@ pub(super) async fn recover(
         (Verdict::Healthy, _) => {}
         (Verdict::Recoverable { .. } | Verdict::Lost, _) => {
             let why = format!(
-                "partition {partition} of topic {topic} has no surviving replica: start a node that has one; only if all of them are permanently lost, delete the topic, which also deletes the records of its other partitions"
+                "partition {partition} of topic {topic} has no surviving replica: start a node that has one; only if \
+                 all of them are permanently lost, delete the topic, which also deletes the records of its other \
+                 partitions"
             );
             return Err(Problem::new(StatusCode::CONFLICT, "no-replica", why));
         }

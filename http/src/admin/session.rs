@@ -27,7 +27,8 @@ pub(super) struct SessionView {
 
 /// Log in
 ///
-/// The response sets a cookie that every node accepts. It expires after twelve hours, or when the password or token is changed or revoked.
+/// The response sets a cookie that every node accepts. It expires after twelve hours, or when the password or token is
+/// changed or revoked.
 #[utoipa::path(
     post,
     path = "/v1/session",

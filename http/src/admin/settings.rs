@@ -26,8 +26,8 @@ pub(super) struct TopicSettings {
     /// indexed without compaction.
     #[schema(required = false, pattern = "^([1-9][0-9]{0,3}(s|m|h|d)|unlimited)$", example = "7d")]
     retention_time: String,
-    /// The retention size of each partition, on each of its replicas: a size or `unlimited`. Default: `10GiB`; unlimited if the
-    /// topic is compacted, indexed, protected or tiered.
+    /// The retention size of each partition, on each of its replicas: a size or `unlimited`. Default: `10GiB`;
+    /// unlimited if the topic is compacted, indexed, protected or tiered.
     #[schema(required = false, pattern = "^([1-9][0-9]{0,3}(MiB|GiB|TiB)|unlimited)$", example = "10GiB")]
     retention_bytes: String,
     /// Topic options, which have the names and values of Kafka's topic configs.

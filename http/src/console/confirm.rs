@@ -109,7 +109,8 @@ impl Danger {
                         "No changes were made. "
                         @match objection {
                             Objection::NotAsked => {},
-                            Objection::Changed => "The state has changed since this page was loaded. Review it and confirm again.",
+                            Objection::Changed => "The state has changed since this page was loaded. Review it and \
+                                 confirm again.",
                             Objection::OtherName => { "The name does not match: type " (text(&self.name)) "." },
                             Objection::RecordsNotGivenUp => { "Type " (LOSE_RECORDS) " to accept the data loss." },
                         }

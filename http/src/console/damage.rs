@@ -74,7 +74,8 @@ fn stopped(partitions: &[(&TopicInfo, &PartitionInfo)], may_recover: bool) -> Ma
     html! {
         section {
             h2 { "Partitions without a leader" }
-            p { "These partitions do not accept writes. They resume automatically once a majority of their replicas is running. Start the nodes that are down." }
+            p { "These partitions do not accept writes. They resume automatically once a majority of their replicas is \
+                 running. Start the nodes that are down." }
             ul {
                 @for (topic, partition) in partitions.iter().take(LISTED_MAX) {
                     li {
@@ -99,12 +100,14 @@ fn table(damaged: &[Damaged<'_>], nodes: &[NodeInfo]) -> Markup {
         section {
             h2 { "Replicas" }
             p {
-                "The other replicas of these partitions keep running. A damaged replica is repaired from them. A failed replica is replaced by a "
+                "The other replicas of these partitions keep running. A damaged replica is repaired from them. A \
+                 failed replica is replaced by a "
                 "new one on the same node after ten seconds, at most once per hour."
             }
             @for node in nodes.iter().filter(|node| are_not_replaced(node)) {
                 p.note {
-                    "Too many replicas on node " (node.id) " failed at the same time, so none is being replaced. Check that its disk is mounted and that it "
+                    "Too many replicas on node " (node.id) " failed at the same time, so none is being replaced. Check \
+                         that its disk is mounted and that it "
                     "runs the correct version. Then restart the node. Remove it only if its disk is permanently lost."
                 }
             }
@@ -187,7 +190,8 @@ async fn recover_partition(
     }
     let Some(survivor) = outlook.survivors.first() else {
         return say(
-            "No replica of this partition is available. Start a node that has one. Only if all of them are permanently lost, delete the topic, which also deletes the records of its other partitions.",
+            "No replica of this partition is available. Start a node that has one. Only if all of them are permanently \
+             lost, delete the topic, which also deletes the records of its other partitions.",
         );
     };
     let open = transactions_at_risk(&caller.client, &topic, std::slice::from_ref(&outlook)).await;
@@ -212,7 +216,8 @@ fn danger(
     Danger {
         action,
         consequences: html! {
-            p { "Continue only if the missing nodes (" (missing) ") are permanently lost. If one of them can still be started, start it instead." }
+            p { "Continue only if the missing nodes (" (missing) ") are permanently lost. If one of them can still be \
+                 started, start it instead." }
             ul {
                 li { "The partition will be recovered from the replica on node " (survivor.node) ", which ends at offset " (number(end)) "." }
                 li { "Lost: all later records that exist only on the missing nodes, including acknowledged ones." }
@@ -220,10 +225,13 @@ fn danger(
                     li { "Kept: offsets " (number(survivor.high_watermark)) " to " (number(end - 1)) ", which may never have been acknowledged." }
                 }
                 @for open in open.unwrap_or_default() { li { "May be aborted, even if committed elsewhere: " (open) "." } }
-                @if open.is_none() { li { "The open transactions could not be listed. The node logs those that it aborts." } }
-                @if survivor.damaged { li { "The log of this replica is damaged, so the records in the damaged parts are also lost." } }
+                @if open.is_none() { li { "The open transactions could not be listed. The node logs those that it \
+                     aborts." } }
+                @if survivor.damaged { li { "The log of this replica is damaged, so the records in the damaged parts \
+                     are also lost." } }
             }
-            p { "Afterward, do not start the missing nodes with their old data: they could acknowledge records that are then lost." }
+            p { "Afterward, do not start the missing nodes with their old data: they could acknowledge records that \
+                 are then lost." }
         },
         name: topic.to_string(),
         loses_records: true,

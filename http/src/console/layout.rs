@@ -49,7 +49,8 @@ pub(super) fn problem_page(caller: &Caller, section: Section, problem: &Problem)
     let needs_login = caller.login.is_none() && matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN);
     let content = html! {
         @if status == StatusCode::UNAUTHORIZED {
-            p.note role="status" { "This cluster requires authentication. If you were logged in, your session has expired." }
+            p.note role="status" { "This cluster requires authentication. If you were logged in, your session has \
+                 expired." }
         } @else {
             p.problem role="alert" { (text(&problem.detail)) }
         }

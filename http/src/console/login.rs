@@ -119,7 +119,8 @@ fn form_for(caller: &Caller, to: &str, name: &str) -> Markup {
             }
         } @else {
             p.note {
-                "Logging in requires " code { "https://" } ", because credentials would otherwise be sent unencrypted. Give the node a certificate, or connect through "
+                "Logging in requires " code { "https://" } ", because credentials would otherwise be sent unencrypted. \
+                     Give the node a certificate, or connect through "
                 "an encrypted tunnel at " code { "localhost" } "."
             }
         }

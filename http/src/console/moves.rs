@@ -42,7 +42,8 @@ async fn content(shared: &Shared, caller: &Caller) -> Result<Markup, Problem> {
                 div.row {
                     (button("/console/moves/cancel", "Cancel reassignments", tasks.evening || !tasks.moves.is_empty()))
                     (button("/console/moves/rebalance", "Rebalance", !tasks.evening))
-                    span.muted { "Rebalancing distributes replicas evenly across the nodes. Producers and consumers are not interrupted." }
+                    span.muted { "Rebalancing distributes replicas evenly across the nodes. Producers and consumers \
+                         are not interrupted." }
                 }
             }
         }

@@ -41,7 +41,8 @@ async fn content(shared: &Shared, caller: &Caller) -> Result<Markup, Problem> {
     Ok(html! {
         div #nodes data-live {
             @if info.nodes.iter().any(|node| node.state == NodeState::Down && node.leaving != Some(Departure::Dead)) {
-                p.note { "Start the nodes that are down: they catch up automatically. Remove a node that is down only if it is permanently lost." }
+                p.note { "Start the nodes that are down: they catch up automatically. Remove a node that is down only \
+                     if it is permanently lost." }
             }
             (table(&info, &topics, &machines, rights.is_admin()))
             @if !conditions.is_empty() { (reported(&conditions)) }
@@ -211,14 +212,16 @@ async fn remove_node(caller: &Caller, id: NodeId, fields: &Fields) -> Result<Res
         action: format!("Remove node {id}"),
         consequences: html! {
             @if is_down {
-                p { "Continue only if the node or its disk is permanently lost. If it can still be started, start it instead: it catches up automatically." }
+                p { "Continue only if the node or its disk is permanently lost. If it can still be started, start it \
+                     instead: it catches up automatically." }
                 p {
                     "The node is not responding, so it will be declared dead and its " (count(node.replica_count.into(), "replica"))
                     " will be rebuilt on other nodes. It cannot rejoin with its data."
                 }
                 @if lost > 0 {
                     p.problem {
-                        (count(lost, "partition")) " will have no majority without this node. Writes to them fail until they are recovered, and records that exist only on the "
+                        (count(lost, "partition")) " will have no majority without this node. Writes to them fail \
+                             until they are recovered, and records that exist only on the "
                         "missing nodes are lost."
                     }
                 }

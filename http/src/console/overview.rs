@@ -54,7 +54,8 @@ async fn content(shared: &Shared, caller: &Caller) -> Result<Markup, Problem> {
         // A separate live region, so that focus on a link below does not pause health updates.
         div #health data-live { (verdict(&info, conditions, &since)) }
         @if !rights.may_monitor() {
-            p.note { "This page covers only the topics that you can see. The conditions that nodes report, such as a full disk, require the permission " code { "monitor" } "." }
+            p.note { "This page covers only the topics that you can see. The conditions that nodes report, such as a \
+                 full disk, require the permission " code { "monitor" } "." }
         }
         div #overview data-live {
             div.columns { (charts(&rates)) }

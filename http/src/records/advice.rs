@@ -80,9 +80,9 @@ impl Upload<'_> {
         // One `split` cannot limit both bytes and lines. Both stop at the first part that fails, and a redirect
         // counts as a failure.
         format!(
-            "send the file in several requests, with GNU split: make sure that it is uncompressed and not UTF-16{credentials}, and run \
-             split -C {PART_MIB}M --filter='split -l {lines} \
-             --filter=\"curl -sSL --max-redirs 0 --fail-with-body{content_type} --data-binary @- \\\"{url}\\\"\"' FILE"
+            "send the file in several requests, with GNU split: make sure that it is uncompressed and not \
+             UTF-16{credentials}, and run split -C {PART_MIB}M --filter='split -l {lines} --filter=\"curl -sSL \
+             --max-redirs 0 --fail-with-body{content_type} --data-binary @- \\\"{url}\\\"\"' FILE"
         )
     }
 

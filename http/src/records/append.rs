@@ -55,21 +55,28 @@ pub(super) struct Answer {
 ///
 /// A body of type `application/x-ndjson` contains one record per line, as a JSON object. A body of any other type is
 /// stored unchanged as one record, or as one record per line with `?split=lines`. The records for each partition are
-/// appended atomically. A compacted topic requires a key in each record. The response is sent once they are on disk on a majority of the replicas.
+/// appended atomically. A compacted topic requires a key in each record. The response is sent once they are on disk on
+/// a majority of the replicas.
 #[utoipa::path(
     post,
     path = "/v1/topics/{topic}/records",
     tag = "records",
     params(
         ("topic" = String, Path, description = "The topic, such as `orders`, or `shop:orders` to include its stream"),
-        ("partition" = Option<u32>, Query, description = "The partition for all records. Default: chosen by the murmur2 hash of each record's key, as in Kafka's Java client"),
+        ("partition" = Option<u32>, Query, description = "The partition for all records. Default: chosen by the \
+             murmur2 hash of each record's key, as in Kafka's Java client"),
         ("key" = Option<String>, Query, description = "The key of the records, for bodies that are not NDJSON"),
-        ("split" = Option<String>, Query, description = "`lines`: each line of the body is the value of a record, even in NDJSON"),
-        ("tombstone" = Option<bool>, Query, description = "Append a record with a null value, which deletes `key` from a compacted topic. The body must be empty"),
-        ("json_values" = Option<bool>, Query, description = "Accept JSON objects, arrays, numbers and booleans as the values of NDJSON records"),
-        ("If-Match" = Option<String>, Header, description = "Append only if the end offset of the partition is in this list, for example `\"42\"`"),
+        ("split" = Option<String>, Query, description = "`lines`: each line of the body is the value of a record, even \
+             in NDJSON"),
+        ("tombstone" = Option<bool>, Query, description = "Append a record with a null value, which deletes `key` from \
+             a compacted topic. The body must be empty"),
+        ("json_values" = Option<bool>, Query, description = "Accept JSON objects, arrays, numbers and booleans as the \
+             values of NDJSON records"),
+        ("If-Match" = Option<String>, Header, description = "Append only if the end offset of the partition is in this \
+             list, for example `\"42\"`"),
         ("If-None-Match" = Option<String>, Header, description = "Append only if the end offset of the partition is not in this list"),
-        ("Idempotency-Key" = Option<String>, Header, description = "Any string. Repeating a request with the same key appends its records only once"),
+        ("Idempotency-Key" = Option<String>, Header, description = "Any string. Repeating a request with the same key \
+             appends its records only once"),
     ),
     request_body(content_type = "application/octet-stream", description = "One or more records"),
     responses(
@@ -125,7 +132,8 @@ pub(super) async fn handle(
     let has_json_values = query.flag("json_values")?;
     if has_json_values && form != Form::Json {
         return Err(Problem::malformed(
-            "json_values applies to records in NDJSON: send Content-Type: application/x-ndjson without ?split, or omit it",
+            "json_values applies to records in NDJSON: send Content-Type: application/x-ndjson without ?split, or omit \
+             it",
         ));
     }
     let key = query.bytes("key").map(Bytes::copy_from_slice).or_else(|| Some(target.as_ref()?.key.clone()));
@@ -202,7 +210,8 @@ fn reject_multipart_form(headers: &HeaderMap) -> Result<(), Problem> {
         return Err(Problem::new(
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
             "unknown-encoding",
-            "multipart/form-data is not supported, because the form's framing would be stored: send the file itself as the body, with curl --data-binary @FILE instead of -F",
+            "multipart/form-data is not supported, because the form's framing would be stored: send the file itself as \
+             the body, with curl --data-binary @FILE instead of -F",
         ));
     }
     Ok(())
@@ -243,7 +252,8 @@ fn too_large(form: Form, bytes_max: usize, upload: &Upload<'_>) -> Problem {
         let separator = if upload.uri.query().is_some() { '&' } else { '?' };
         let advice = large_record_advice(bytes_max);
         return Problem::too_large(format!(
-            "a record is limited to {bytes_max} bytes: {advice}; if each line of the body is a record, add {separator}split=lines to the URL"
+            "a record is limited to {bytes_max} bytes: {advice}; if each line of the body is a record, add \
+             {separator}split=lines to the URL"
         ));
     }
     Problem::too_large(format!(

@@ -86,7 +86,8 @@ pub(crate) async fn receive(
         if received + chunk.len() > bytes_max {
             return Err(too_large());
         }
-        // The size of a compressed or chunked body is not known in advance. A decoder fills its window with a copy of the body.
+        // The size of a compressed or chunked body is not known in advance. A decoder fills its window with a copy of
+        // the body.
         let size = received + chunk.len();
         whole.reserve(budget, size, if announced.is_none() { size } else { 0 }).await?;
         if received == 0 {
@@ -117,6 +118,7 @@ fn unreadable(error: &(dyn Error + 'static), received: usize) -> Problem {
         return too_slow(received);
     }
     Problem::malformed(format!(
-        "the body cannot be read: {error}; check that it is complete and matches its Content-Encoding, and send concatenated gzip files separately"
+        "the body cannot be read: {error}; check that it is complete and matches its Content-Encoding, and send \
+         concatenated gzip files separately"
     ))
 }

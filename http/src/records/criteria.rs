@@ -14,7 +14,8 @@ pub(crate) struct Criteria {
 }
 
 impl Criteria {
-    /// Waits for the search's turn, and compiles its filter. That can take long, and keeps the turn even if the client disconnects.
+    /// Waits for the search's turn, and compiles its filter. That can take long, and keeps the turn even if the client
+    /// disconnects.
     pub(crate) async fn compile(self, searches: &Throttle) -> Result<(RecordFilter, OwnedSemaphorePermit), Problem> {
         let turn = searches.turn().await?;
         let compiled = tokio::task::spawn_blocking(move || (self.filter(), turn)).await;

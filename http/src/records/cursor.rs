@@ -7,14 +7,16 @@ use quorate::{PartitionIndex, TopicId};
 /// The maximum number of partitions per read, which keeps the cursor short enough to be the ID of each event.
 pub(crate) const PARTITIONS_MAX: usize = 64;
 
-/// The next offset of each partition, written as `0.42-1.17~5`: 42 of partition 0 and 17 of partition 1, in the topic with the id 5.
+/// The next offset of each partition, written as `0.42-1.17~5`: 42 of partition 0 and 17 of partition 1, in the topic
+/// with the id 5.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Cursor {
     offsets: BTreeMap<PartitionIndex, u64>,
     /// The topic ID, so that offsets of a deleted topic do not skip records of a re-created one. Optional in
     /// handwritten cursors.
     pub(super) topic: Option<TopicId>,
-    /// The ID of the topic's history. After a restore or a recovery it is not 0, and follows the topic ID: `0.42~5.9f3a`.
+    /// The ID of the topic's history. After a restore or a recovery it is not 0, and follows the topic ID:
+    /// `0.42~5.9f3a`.
     pub(super) history: u64,
 }
 

@@ -79,7 +79,8 @@ pub(super) async fn distribute(
     // A dump of a topic with more partitions must not be appended in part.
     if let Some(missing) = parts.keys().find(|partition| **partition >= count) {
         let detail = format!(
-            "a record specifies partition {missing}, but the partition count of topic {topic} is {count}: omit the partition field, or send all records to one partition with ?partition=0"
+            "a record specifies partition {missing}, but the partition count of topic {topic} is {count}: omit the \
+             partition field, or send all records to one partition with ?partition=0"
         );
         return Err(Problem::new(StatusCode::NOT_FOUND, "unknown-partition", detail));
     }
@@ -88,7 +89,8 @@ pub(super) async fn distribute(
     {
         if !parts.is_empty() {
             return Err(Problem::malformed(
-                "a condition applies to one partition, but these records belong to several: specify one, as in ?partition=0",
+                "a condition applies to one partition, but these records belong to several: specify one, as in \
+                 ?partition=0",
             ));
         }
         return Ok(vec![append_to(client, topic, options, Some(index), records).await?]);
@@ -159,7 +161,8 @@ fn partly(mut problem: Problem, partitions: Partitions, has_key: bool) -> Proble
     if !has_key {
         // With a retryable status, `curl --retry` would append duplicates.
         let detail = format!(
-            "{there}: resend only the records that were not appended; with an Idempotency-Key, the whole request can be retried safely"
+            "{there}: resend only the records that were not appended; with an Idempotency-Key, the whole request can \
+             be retried safely"
         );
         problem = Problem::new(StatusCode::CONFLICT, "partly-appended", detail);
     } else if problem.retryable {

@@ -106,7 +106,8 @@ fn line_size_max(view: &RecordView<'_>) -> usize {
     LINE_SYNTAX_BYTES_MAX + view.topic.len() + HEADER_SYNTAX_BYTES_MAX * headers.len() + ESCAPED_BYTES_MAX * fields
 }
 
-/// Consecutive records of one partition, as one JSON object per line. Compaction and transactions may have left gaps between them.
+/// Consecutive records of one partition, as one JSON object per line. Compaction and transactions may have left gaps
+/// between them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Lines {
     pub(super) partition: PartitionIndex,

@@ -49,19 +49,22 @@ impl ExpectedEnd {
     pub(super) fn to_check(&self, found: Option<u64>) -> Result<Option<u64>, Problem> {
         let Some(ends) = &self.one_of else {
             let Some(last) = self.none_of.iter().max() else { return Ok(None) };
-            // A partition that has grown past all excluded offsets needs no check, so concurrent writers cannot fail it.
+            // A partition that has grown past all excluded offsets needs no check, so concurrent writers cannot fail
+            // it.
             return Ok(found.map_or(Some(last + 1), |end| (end < *last).then_some(end)));
         };
         let end = found.or_else(|| ends.iter().copied().filter(|end| self.allows(*end)).max());
         end.map(Some).ok_or_else(|| {
             conditions::failed(
-                "no end offset satisfies If-Match, and weak tags never do: send the partition's ETag, for example If-Match: \"42\"",
+                "no end offset satisfies If-Match, and weak tags never do: send the partition's ETag, for example \
+                 If-Match: \"42\"",
             )
         })
     }
 }
 
-/// Returns the tags in a list that can match, or `None` for `*` and a missing header. Quotes around offsets are optional.
+/// Returns the tags in a list that can match, or `None` for `*` and a missing header. Quotes around offsets are
+/// optional.
 pub(super) fn offsets(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Vec<u64>>, Problem> {
     let lines: Vec<_> = headers.get_all(name).iter().map(|line| String::from_utf8_lossy(line.as_bytes())).collect();
     let list = lines.join(",");
@@ -77,7 +80,8 @@ pub(super) fn offsets(headers: &HeaderMap, name: &HeaderName) -> Result<Option<V
         }
         let (is_weak, tag, after) = split_tag(rest).ok_or_else(|| {
             Problem::malformed(format!(
-                "the {name} header is not a list of entity tags: send the ETag of the partition or key, for example If-Match: \"42\""
+                "the {name} header is not a list of entity tags: send the ETag of the partition or key, for example \
+                 If-Match: \"42\""
             ))
         })?;
         // Only `If-None-Match` uses the weak comparison (RFC 9110, section 8.8.3.2).

@@ -176,7 +176,8 @@ pub(crate) struct Fetch<'a> {
 /// The result of a [`Fetch`].
 #[derive(Debug)]
 pub(crate) struct Fetched<S> {
-    /// The records. There are none only at the end of the partition, or in a gap that compaction or a transaction has left.
+    /// The records. There are none only at the end of the partition, or in a gap that compaction or a transaction has
+    /// left.
     pub(crate) decoded: Decoded<S>,
     /// The size of the fetched batches in bytes.
     pub(crate) bytes: usize,

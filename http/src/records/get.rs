@@ -63,7 +63,8 @@ impl ReadOptions {
             Position::First if is_of_key => Position::Offset(0),
             Position::Newest(_) if is_of_key => {
                 return Err(Problem::malformed(
-                    "the records of a key cannot be counted from the end: use an offset or a time, or omit /records for the latest value",
+                    "the records of a key cannot be counted from the end: use an offset or a time, or omit /records \
+                     for the latest value",
                 ));
             }
             from => from,
@@ -88,22 +89,27 @@ impl ReadOptions {
 ///
 /// Returns one JSON object per line. The `Quorate-Next` header contains the cursor to pass as `?from=` next, and `Link`
 /// contains the URL of the next page. With `?follow`, the response streams new records indefinitely. Records are sent
-/// as server-sent events with `Accept: text/event-stream`, and as messages over a WebSocket. Offsets that compaction has
-/// removed are skipped. Records of transactions are returned once they are committed.
+/// as server-sent events with `Accept: text/event-stream`, and as messages over a WebSocket. Offsets that compaction
+/// has removed are skipped. Records of transactions are returned once they are committed.
 ///
-/// With `grep`, `where`, `until`, `fields`, `format` or `json_values`, the request is a search. It scans for about a second, so a page
-/// may be empty. Follow `Link` until `Quorate-Complete` is `true`. `Quorate-Not-Json` counts the values that `where` could not parse.
-/// `Quorate-Missing-Fields` lists the named fields that no record has had so far.
+/// With `grep`, `where`, `until`, `fields`, `format` or `json_values`, the request is a search. It scans for about a
+/// second, so a page may be empty. Follow `Link` until `Quorate-Complete` is `true`. `Quorate-Not-Json` counts the
+/// values that `where` could not parse. `Quorate-Missing-Fields` lists the named fields that no record has had so far.
 #[utoipa::path(
     get,
     path = "/v1/topics/{topic}/records",
     tag = "records",
     params(
-        ("topic" = String, Path, description = "The topic name, such as `orders`, or `shop:orders` for a topic in a stream"),
+        ("topic" = String, Path, description = "The topic name, such as `orders`, or `shop:orders` for a topic in a \
+             stream"),
         ("partition" = Option<u32>, Query, description = "The partition. Default: all"),
-        ("from" = Option<String>, Query, description = "`first` (default), `last`, an offset, `-20` for the last 20 records, a time such as `@-1h`, `2026-01-31` or `2026-01-31T12:00` (UTC unless it has an offset), or the `Quorate-Next` cursor of an earlier response"),
-        ("by" = Option<String>, Query, description = "The time to which `from` refers: `arrival` (default), when the leader received a record, or `timestamp`, the record's own"),
-        ("limit" = Option<u32>, Query, description = "The maximum number of records, between 1 and 10000. Default: 100, 10000 in a search, or unlimited with `follow`"),
+        ("from" = Option<String>, Query, description = "`first` (default), `last`, an offset, `-20` for the last 20 \
+             records, a time such as `@-1h`, `2026-01-31` or `2026-01-31T12:00` (UTC unless it has an offset), or the \
+             `Quorate-Next` cursor of an earlier response"),
+        ("by" = Option<String>, Query, description = "The time to which `from` refers: `arrival` (default), when the \
+             leader received a record, or `timestamp`, the record's own"),
+        ("limit" = Option<u32>, Query, description = "The maximum number of records, between 1 and 10000. Default: \
+             100, 10000 in a search, or unlimited with `follow`"),
         ("wait" = Option<String>, Query, description = "The maximum time to wait for the first record, such as `30s`"),
         ("follow" = Option<bool>, Query, description = "Stream new records as they arrive"),
         ("uncommitted" = Option<bool>, Query, description = "Also return the records of open and aborted transactions"),
@@ -116,7 +122,8 @@ impl ReadOptions {
         (status = 400, description = "The request is invalid", body = Problem, content_type = "application/problem+json"),
         (status = 404, description = "The topic or partition does not exist", body = Problem, content_type = "application/problem+json"),
         (status = 410, description = "The requested records were deleted; the error gives the first available offset", body = Problem, content_type = "application/problem+json"),
-        (status = 422, description = "The next records cannot be decoded; the error gives their offsets, the cause and a link past them", body = Problem, content_type = "application/problem+json"),
+        (status = 422, description = "The next records cannot be decoded; the error gives their offsets, the cause and \
+             a link past them", body = Problem, content_type = "application/problem+json"),
         (status = "default", description = "Any other error", body = Problem, content_type = "application/problem+json"),
     )
 )]
@@ -149,7 +156,8 @@ pub(super) async fn respond(
     if let Some(name) = search::PARAMETERS.iter().find(|name| query.bytes(name).is_some()) {
         if is_socket || is_events || options.follow || !options.wait.is_zero() {
             return Err(Problem::malformed(format!(
-                "{name} applies only to existing records: instead of following or waiting, repeat the request with its Quorate-Next as ?from="
+                "{name} applies only to existing records: instead of following or waiting, repeat the request with its \
+                 Quorate-Next as ?from="
             )));
         }
         return search::respond(&shared, &caller, &info, key.as_ref(), (&parts.uri, &query)).await;

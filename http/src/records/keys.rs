@@ -37,7 +37,8 @@ const SCAN_BYTES: usize = 1 << 20;
 
 /// Returns the topic and the key of a path. The extractors accept only UTF-8.
 ///
-/// A path segment cannot be empty, `.` or `..`, so such keys have one more `~` in front, as have those that look like that.
+/// A path segment cannot be empty, `.` or `..`, so such keys have one more `~` in front, as have those that look like
+/// that.
 fn topic_and_key(uri: &Uri) -> Result<(TopicName, Bytes), Problem> {
     let segment = |index| percent_decode_str(uri.path().split('/').nth(index).unwrap_or_default());
     let key = Bytes::from_iter(segment(5));
@@ -67,11 +68,13 @@ pub(super) fn entity_tag(offset: Option<u64>) -> Option<[(HeaderName, String); 1
     tag = "records",
     params(
         ("topic" = String, Path, description = "The topic"),
-        ("key" = String, Path, description = "The percent-encoded bytes of the key. The empty key, `.` and `..` are written `~`, `~.` and `~..`"),
+        ("key" = String, Path, description = "The percent-encoded bytes of the key. The empty key, `.` and `..` are \
+             written `~`, `~.` and `~..`"),
     ),
     responses(
         (status = 200, description = "The value", content_type = "application/octet-stream"),
-        (status = 404, description = "The topic does not exist, the key has no record, or its last record is a tombstone, whose offset is in the `ETag` header", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "The topic does not exist, the key has no record, or its last record is a \
+             tombstone, whose offset is in the `ETag` header", body = Problem, content_type = "application/problem+json"),
         (status = "default", description = "Any other error", body = Problem, content_type = "application/problem+json"),
     )
 )]
@@ -176,10 +179,13 @@ impl Sink for LastOffset {
     tag = "records",
     params(
         ("topic" = String, Path, description = "The topic"),
-        ("key" = String, Path, description = "The percent-encoded bytes of the key. The empty key, `.` and `..` are written `~`, `~.` and `~..`"),
-        ("from" = Option<String>, Query, description = "`first` (default), `last`, an offset, a time, or the `Quorate-Next` cursor of an earlier response"),
+        ("key" = String, Path, description = "The percent-encoded bytes of the key. The empty key, `.` and `..` are \
+             written `~`, `~.` and `~..`"),
+        ("from" = Option<String>, Query, description = "`first` (default), `last`, an offset, a time, or the \
+             `Quorate-Next` cursor of an earlier response"),
         ("by" = Option<String>, Query, description = "The time to which `from` refers: `arrival` (default) or `timestamp`"),
-        ("limit" = Option<u32>, Query, description = "The maximum number of records, between 1 and 10000. Default: 100, or unlimited with `follow`"),
+        ("limit" = Option<u32>, Query, description = "The maximum number of records, between 1 and 10000. Default: \
+             100, or unlimited with `follow`"),
         ("wait" = Option<String>, Query, description = "The maximum time to wait for the first record, such as `30s`"),
         ("follow" = Option<bool>, Query, description = "Stream new records as they arrive"),
         super::search::Parameters,
@@ -213,18 +219,24 @@ pub(super) async fn records(
     tag = "records",
     params(
         ("topic" = String, Path, description = "The topic"),
-        ("key" = String, Path, description = "The percent-encoded bytes of the key. The empty key, `.` and `..` are written `~`, `~.` and `~..`"),
-        ("split" = Option<String>, Query, description = "`lines`: each line of the body is the value of a record, even in NDJSON"),
+        ("key" = String, Path, description = "The percent-encoded bytes of the key. The empty key, `.` and `..` are \
+             written `~`, `~.` and `~..`"),
+        ("split" = Option<String>, Query, description = "`lines`: each line of the body is the value of a record, even \
+             in NDJSON"),
         ("tombstone" = Option<bool>, Query, description = "Append a record with a null value. The body must be empty"),
-        ("json_values" = Option<bool>, Query, description = "Accept JSON objects, arrays, numbers and booleans as the values of NDJSON records"),
-        ("If-Match" = Option<String>, Header, description = "Append only if the last record of the key has this offset, for example `\"41\"`"),
+        ("json_values" = Option<bool>, Query, description = "Accept JSON objects, arrays, numbers and booleans as the \
+             values of NDJSON records"),
+        ("If-Match" = Option<String>, Header, description = "Append only if the last record of the key has this \
+             offset, for example `\"41\"`"),
         ("If-None-Match" = Option<String>, Header, description = "`*`: append only if the key has no retained record"),
-        ("Idempotency-Key" = Option<String>, Header, description = "Any string. Repeating a request with the same key appends its records only once, and is not a conflict"),
+        ("Idempotency-Key" = Option<String>, Header, description = "Any string. Repeating a request with the same key \
+             appends its records only once, and is not a conflict"),
     ),
     request_body(content_type = "application/octet-stream", description = "One or more records"),
     responses(
         (status = 200, description = "The records were appended", body = Answer),
-        (status = 400, description = "The request is invalid, a record has another key, or the topic has no key index for the condition", body = Problem, content_type = "application/problem+json"),
+        (status = 400, description = "The request is invalid, a record has another key, or the topic has no key index \
+             for the condition", body = Problem, content_type = "application/problem+json"),
         (status = 412, description = "The key has changed. The offset of its last record is in the `ETag` header", body = Problem, content_type = "application/problem+json"),
         (status = "default", description = "Any other error", body = Problem, content_type = "application/problem+json"),
     )
@@ -254,7 +266,8 @@ fn expected(headers: &HeaderMap) -> Result<Option<Option<u64>>, Problem> {
         (false, _, [any]) if *any == "*" => Ok(Some(None)),
         (true, Some([offset]), []) => Ok(Some(Some(*offset))),
         _ => Err(Problem::malformed(
-            "a key supports one condition, so nothing was appended: send its ETag, as in If-Match: \"41\", or If-None-Match: *",
+            "a key supports one condition, so nothing was appended: send its ETag, as in If-Match: \"41\", or \
+             If-None-Match: *",
         )),
     }
 }

@@ -6,7 +6,8 @@
 //! * *Reading:* `get.rs` selects the response format: `page.rs`, `stream.rs` for NDJSON and events, or `socket.rs`.
 //!   `position.rs`, `newest.rs` and `cursor.rs` resolve read positions, and `encode.rs` encodes records as JSON.
 //!   `fetch.rs` decodes records within the memory budget.
-//! * *Searching:* `search.rs` parses a search and continues it, and `scan.rs` reads one page of it. The console uses both.
+//! * *Searching:* `search.rs` parses a search and continues it, and `scan.rs` reads one page of it. The console uses
+//!   both.
 //! * *Subscriptions:* `subscriber.rs` streams a topic. `tail.rs` reads new records once for all subscribers, `read.rs`
 //!   reads existing ones, and `outage.rs` waits for partitions without a leader.
 //! * `partition.rs`: the offsets of a partition, and single values, which `single.rs` looks up.

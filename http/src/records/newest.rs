@@ -37,10 +37,12 @@ pub(super) async fn find(
         Ok(starts) => Ok(starts.into_iter().collect()),
         Err(NewestError::Read(problem)) => Err(problem),
         Err(NewestError::TooMany) => Err(Problem::malformed(format!(
-            "cannot select the last {count} records across several partitions: request at most {COMPARED_MAX}, or specify a partition"
+            "cannot select the last {count} records across several partitions: request at most {COMPARED_MAX}, or \
+             specify a partition"
         ))),
         Err(NewestError::TooManyWithGaps) => Err(Problem::malformed(format!(
-            "cannot count the last {count} records of a compacted or transactional topic: request at most {COUNTED_MAX}, or use an offset or a time"
+            "cannot count the last {count} records of a compacted or transactional topic: request at most \
+             {COUNTED_MAX}, or use an offset or a time"
         ))),
     }
 }

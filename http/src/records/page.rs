@@ -139,7 +139,8 @@ pub(super) async fn gather(
     Ok(Ok(Page { parts, next }))
 }
 
-/// Reads partitions concurrently, and returns the records and the end of each. Any other outcome is left to a read in turn.
+/// Reads partitions concurrently, and returns the records and the end of each. Any other outcome is left to a read in
+/// turn.
 async fn read_ahead(
     fetches: Vec<Fetch<'_>>,
     records: usize,

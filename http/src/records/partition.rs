@@ -76,7 +76,8 @@ pub(super) async fn offsets(
     responses(
         (status = 200, description = "The value", content_type = "application/octet-stream"),
         (status = 204, description = "The value is null, as in a tombstone"),
-        (status = 404, description = "The topic, partition or record does not exist, or the record was removed by compaction or is not committed", body = Problem, content_type = "application/problem+json"),
+        (status = 404, description = "The topic, partition or record does not exist, or the record was removed by \
+             compaction or is not committed", body = Problem, content_type = "application/problem+json"),
         (status = 410, description = "The record was deleted", body = Problem, content_type = "application/problem+json"),
         (status = 422, description = "The record cannot be decoded; the error gives the cause and the next offset", body = Problem, content_type = "application/problem+json"),
         (status = "default", description = "Any other error", body = Problem, content_type = "application/problem+json"),

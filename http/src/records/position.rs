@@ -52,7 +52,8 @@ impl FromStr for Position {
         };
         read.ok_or_else(|| {
             format!(
-                "{} is not a valid position: use first, last, an offset, -20 for the last 20 records, the cursor of an earlier response, or {}",
+                "{} is not a valid position: use first, last, an offset, -20 for the last 20 records, the cursor of an \
+                 earlier response, or {}",
                 visible(text, ""),
                 moment::EXAMPLES
             )
@@ -84,7 +85,8 @@ pub(super) fn partitions(topic: &TopicInfo, asked: Option<PartitionIndex>) -> Re
         Some(partition) => Err(unknown_partition(topic, partition)),
         None if count as usize <= PARTITIONS_MAX => Ok((0..count).collect()),
         None => Err(Problem::malformed(format!(
-            "topic {} has {count} partitions, but a request can read at most {PARTITIONS_MAX}: specify one, as in ?partition=0",
+            "topic {} has {count} partitions, but a request can read at most {PARTITIONS_MAX}: specify one, as in \
+             ?partition=0",
             topic.name
         ))),
     }
@@ -179,7 +181,8 @@ async fn resume(
     };
     if let Some(partition) = cursor.topic.and(cursor.partitions().find(is_lost)) {
         let detail = format!(
-            "topic {} was restored or recovered, and partition {partition} has lost records that this cursor has read: start over, for example with ?from=first",
+            "topic {} was restored or recovered, and partition {partition} has lost records that this cursor has read: \
+             start over, for example with ?from=first",
             topic.name
         );
         return Err(Problem::new(axum::http::StatusCode::CONFLICT, "history-changed", detail));

@@ -60,7 +60,8 @@ impl Gap {
 fn out_of_range(partition: PartitionIndex, from: u64, to: u64) -> Problem {
     if from < to {
         let detail = format!(
-            "offset {from} of partition {partition} is no longer available: records before {to} were deleted; resume at {to}, or use from=first"
+            "offset {from} of partition {partition} is no longer available: records before {to} were deleted; resume \
+             at {to}, or use from=first"
         );
         return Problem::new(StatusCode::GONE, "offset-out-of-range", detail);
     }
@@ -159,7 +160,8 @@ pub(super) async fn value(
 /// Returns the error for an offset in a gap that ends at `next_offset`.
 pub(crate) fn removed(partition: PartitionIndex, offset: u64, next_offset: u64) -> Problem {
     let detail = format!(
-        "record {offset} of partition {partition} was removed by compaction, was aborted, or is the end of a transaction: continue at offset {next_offset}"
+        "record {offset} of partition {partition} was removed by compaction, was aborted, or is the end of a \
+         transaction: continue at offset {next_offset}"
     );
     Problem::new(StatusCode::NOT_FOUND, "removed-record", detail)
 }
@@ -175,7 +177,8 @@ pub(crate) async fn held_back(
     let stable = ends.last_stable_offset;
     (stable..ends.end_offset).contains(&offset).then(|| {
         let detail = format!(
-            "an open transaction holds back partition {partition} from offset {stable}: read record {offset} after it has ended"
+            "an open transaction holds back partition {partition} from offset {stable}: read record {offset} after it \
+             has ended"
         );
         let mut problem = Problem::new(StatusCode::NOT_FOUND, "unknown-record", detail);
         problem.retryable = true;

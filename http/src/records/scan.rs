@@ -65,7 +65,8 @@ pub(super) struct Matches {
     bytes: usize,
 }
 
-/// Scans the partitions in order, and advances `next` toward `ends`. An error after some progress is left to the next page.
+/// Scans the partitions in order, and advances `next` toward `ends`. An error after some progress is left to the next
+/// page.
 pub(super) async fn scan(
     shared: &Shared,
     mut fetch: Fetch<'_>,
@@ -123,10 +124,12 @@ pub(super) async fn scan(
             if reached <= from {
                 let detail = match too_slow_at {
                     Some(offset) => format!(
-                        "the filter takes too long for the record at offset {offset} of partition {partition}: simplify it, or use quorate consume, which has no time limit"
+                        "the filter takes too long for the record at offset {offset} of partition {partition}: \
+                         simplify it, or use quorate consume, which has no time limit"
                     ),
                     None => format!(
-                        "the match at or after offset {from} of partition {partition} exceeds {ROW_BYTES_MAX} bytes as text: select fewer fields"
+                        "the match at or after offset {from} of partition {partition} exceeds {ROW_BYTES_MAX} bytes as \
+                         text: select fewer fields"
                     ),
                 };
                 return if fetched.decoded.is_complete || fetch.timeout.is_some() {

@@ -1,4 +1,5 @@
-//! Searches: filters, an end position, selected fields and CSV. The node keeps no state, so the URL of the next page has it all.
+//! Searches: filters, an end position, selected fields and CSV. The node keeps no state, so the URL of the next page
+//! has it all.
 
 use axum::{
     http::{HeaderMap, Uri, header},
@@ -42,7 +43,8 @@ pub(super) struct Parameters {
     text: Option<String>,
     /// A regular expression that the value must match
     grep: Option<String>,
-    /// A condition such as `value.user.name=alice`, on `key`, `header.NAME`, `timestamp_ms`, `value` or a part of it. `=~` and `!~` take a regular expression
+    /// A condition such as `value.user.name=alice`, on `key`, `header.NAME`, `timestamp_ms`, `value` or a part of it.
+    /// `=~` and `!~` take a regular expression
     r#where: Option<Vec<String>>,
     /// The position before which the search ends, in the notation of `from`. Default: `last`
     until: Option<String>,
@@ -147,7 +149,8 @@ async fn search(
     Ok(SearchPage { matches, left, next_url, cursor })
 }
 
-/// Resolves the end of a search to existing offsets. Waits for a transaction that holds back acknowledged records before it.
+/// Resolves the end of a search to existing offsets. Waits for a transaction that holds back acknowledged records
+/// before it.
 async fn ends(
     caller: &Caller,
     topic: &TopicInfo,
@@ -161,9 +164,14 @@ async fn ends(
     let mut readable = position::ends(client, topic, partitions, isolation).await?;
     let short: Vec<_> = partitions.iter().copied().filter(|index| readable.get(*index) < ends.get(*index)).collect();
     if !short.is_empty() && isolation == Isolation::Committed {
-        tokio::time::timeout(TRANSACTION_TIMEOUT, client.wait_until_readable(topic, &short)).await.map_err(|_| {
-            Problem::not_ready("an open transaction holds back records of the range: try again, or search until an earlier position")
-        })??;
+        tokio::time::timeout(TRANSACTION_TIMEOUT, client.wait_until_readable(topic, &short)).await.map_err(
+            |_| {
+                Problem::not_ready(
+                    "an open transaction holds back records of the range: try again, or search until an \
+                 earlier position",
+                )
+            },
+        )??;
         readable = position::ends(client, topic, partitions, isolation).await?;
     }
     partitions.iter().for_each(|index| ends.set(*index, ends.get(*index).min(readable.get(*index)).unwrap_or(0)));

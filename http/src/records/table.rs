@@ -26,15 +26,17 @@ const SMALL_TABLES_MAX: usize = 8;
 
 /// Get the current value of each key
 ///
-/// Returns the last record of each key as one JSON object per line, sorted by key. Keys whose last record is a tombstone
-/// are omitted. The result reflects all appends that were acknowledged before the request, so it may wait for an open transaction.
-/// Each request reads the whole topic, and the result must fit into half of `limits.http_bytes_in_flight`.
+/// Returns the last record of each key as one JSON object per line, sorted by key. Keys whose last record is a
+/// tombstone are omitted. The result reflects all appends that were acknowledged before the request, so it may wait for
+/// an open transaction. Each request reads the whole topic, and the result must fit into half of
+/// `limits.http_bytes_in_flight`.
 #[utoipa::path(
     get,
     path = "/v1/topics/{topic}/table",
     tag = "records",
     params(
-        ("topic" = String, Path, description = "The topic name, such as `orders`, or `shop:orders` for a topic in a stream"),
+        ("topic" = String, Path, description = "The topic name, such as `orders`, or `shop:orders` for a topic in a \
+             stream"),
         ("partition" = Option<u32>, Query, description = "The partition. Default: all"),
         ("key" = Option<String>, Query, description = "Return only the record of this key"),
     ),
@@ -109,8 +111,8 @@ async fn load(
     }
     attempt(budget.bytes_max()).await?.ok_or_else(|| {
         let detail = format!(
-            "the table of topic {topic} needs more than {} bytes, which is half of limits.http_bytes_in_flight; raise that \
-             setting, request one partition with ?partition=, or use quorate table",
+            "the table of topic {topic} needs more than {} bytes, which is half of limits.http_bytes_in_flight; raise \
+             that setting, request one partition with ?partition=, or use quorate table",
             budget.bytes_max()
         );
         Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "table-too-large", detail)

@@ -1,7 +1,7 @@
 //! The entity tags of keys and partitions in a topic that was restored or recovered.
 //!
-//! A tag is an offset, such as `"41"`. If a lost history may have used that offset too, the ID of the new one follows: `"41~9f3a"`.
-//! Handlers see only offsets.
+//! A tag is an offset, such as `"41"`. If a lost history may have used that offset too, the ID of the new one follows:
+//! `"41~9f3a"`. Handlers see only offsets.
 
 use axum::{
     http::{
@@ -59,7 +59,8 @@ impl Tags {
             let list: Vec<_> = lines.join(",").split(',').filter_map(convert).collect();
             if list.is_empty() && name == IF_MATCH {
                 return Err(conditions::failed(
-                    "the topic was restored or recovered, and this ETag may be that of a lost record: read again and send the new ETag",
+                    "the topic was restored or recovered, and this ETag may be that of a lost record: read again and \
+                     send the new ETag",
                 ));
             }
             headers.insert(

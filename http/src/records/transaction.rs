@@ -90,25 +90,30 @@ struct CommittedPart {
 /// Write a transaction
 ///
 /// Appends records to any topics and partitions atomically: readers see all of them or none. Each line of the body is a
-/// record as a JSON object with the field `topic`. The user needs the permission `append` on the topics and `write` on the
-/// transactional id.
+/// record as a JSON object with the field `topic`. The user needs the permission `append` on the topics and `write` on
+/// the transactional id.
 #[utoipa::path(
     post,
     path = "/v1/transactions",
     tag = "records",
     params(
-        ("transactional_id" = Option<String>, Query, description = "The transactional id. A request aborts an unfinished one with the same id. Default: a generated id that starts with `quorate-http-`"),
+        ("transactional_id" = Option<String>, Query, description = "The transactional id. A request aborts an \
+             unfinished one with the same id. Default: a generated id that starts with `quorate-http-`"),
         ("json_values" = Option<bool>, Query, description = "Accept JSON objects, arrays, numbers and booleans as values"),
-        ("timeout" = Option<String>, Query, description = "The time after which the transaction is aborted if it is still open. Default: `30s`"),
+        ("timeout" = Option<String>, Query, description = "The time after which the transaction is aborted if it is \
+             still open. Default: `30s`"),
     ),
-    request_body(content = String, content_type = "application/x-ndjson", description = "One or more records, such as `{\"topic\":\"orders\",\"value\":\"paid\"}`"),
+    request_body(content = String, content_type = "application/x-ndjson", description =
+        "One or more records, such as `{\"topic\":\"orders\",\"value\":\"paid\"}`"),
     responses(
         (status = 200, description = "The transaction was committed", body = Committed),
         (status = 404, description = "A topic or partition does not exist"),
-        (status = 409, description = "A newer request or producer has the same transactional id, or a limit was reached"),
+        (status = 409, description = "A newer request or producer has the same transactional id, or a limit was \
+             reached"),
         (status = 501, description = "A node runs a version without transactions"),
         (status = 503, description = "The transaction was aborted or could not begin: retry it"),
-        (status = 504, description = "The request timed out; if `outcome` is `unknown`, the transaction may be committed"),
+        (status = 504, description = "The request timed out; if `outcome` is `unknown`, the transaction may be \
+             committed"),
         (status = "default", description = "Any other error", body = Problem, content_type = "application/problem+json"),
     )
 )]
@@ -138,7 +143,8 @@ pub(super) async fn write(
     }
     let too_large = || {
         Problem::too_large(format!(
-            "a transaction over HTTP is limited to {RECORDS_MAX} records and {BATCH_BYTES_MAX} uncompressed bytes: write a larger one with the SDK or `quorate produce TOPIC --atomic`"
+            "a transaction over HTTP is limited to {RECORDS_MAX} records and {BATCH_BYTES_MAX} uncompressed bytes: \
+             write a larger one with the SDK or `quorate produce TOPIC --atomic`"
         ))
     };
     let mut received = receive(&caller.bytes, &headers, body, BATCH_BYTES_MAX, too_large).await?;

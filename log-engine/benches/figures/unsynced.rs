@@ -13,7 +13,8 @@ pub(crate) fn run() {
     for (what, size) in [("1 MiB", MIB), ("64 KiB", 64 * KIB), ("1 KiB", KIB)] {
         let batch = batch_of(size, 1);
         let gigabytes_per_second = |start: Instant| bytes as f64 / 1e9 / start.elapsed().as_secs_f64();
-        // Each round has its own directory. It is removed before the system writes it to the disk, so no other round is disturbed.
+        // Each round has its own directory. It is removed before the system writes it to the disk, so no other round is
+        // disturbed.
         let [plain, engine] = in_turn([
             ("plain writes", &mut || {
                 let directory = directory();

@@ -78,7 +78,8 @@ pub(crate) fn read(log: &Log, start: ReadStart, end_index: u64, bytes_max: usize
     }
 }
 
-/// Reads all entries below `end_index` in order, at most `bytes_max` bytes at a time. Returns the total size of their payloads.
+/// Reads all entries below `end_index` in order, at most `bytes_max` bytes at a time. Returns the total size of their
+/// payloads.
 pub(crate) fn read_through(log: &Log, end_index: u64, bytes_max: usize) -> u64 {
     let mut index = 0;
     let mut bytes = 0;

@@ -12,8 +12,8 @@ use crate::{
 
 /// All operations that changed a disk since [`Disk::record`], and what the test noted in between.
 ///
-/// If a process dies after `n` changes, the disk is as after the journal's first `n` operations: what a process does up to then
-/// does not depend on later events. So one run of a workload is enough to test a crash at every point.
+/// If a process dies after `n` changes, the disk is as after the journal's first `n` operations: what a process does up
+/// to then does not depend on later events. So one run of a workload is enough to test a crash at every point.
 #[derive(Clone, Debug, Default)]
 pub struct Journal {
     start: Image,
@@ -53,15 +53,15 @@ impl Journal {
         &self.operations
     }
 
-    /// The notes made before the operation that follows the first `length` ones, oldest first. This includes notes made right after
-    /// the last of these operations.
+    /// The notes made before the operation that follows the first `length` ones, oldest first. This includes notes made
+    /// right after the last of these operations.
     pub fn notes(&self, length: usize) -> impl Iterator<Item = u64> {
         let end = self.notes.partition_point(|(after, _)| *after <= length);
         self.notes[..end].iter().map(|(_, note)| *note)
     }
 
-    /// Removes the effect of the matching syncs, counted from the beginning: as if the disk had lied, or the program had forgotten
-    /// them. Returns the number of such syncs.
+    /// Removes the effect of the matching syncs, counted from the beginning: as if the disk had lied, or the program
+    /// had forgotten them. Returns the number of such syncs.
     pub fn ignore_syncs(&mut self, filter: Filter) -> u64 {
         let mut rules = Rules::default();
         let fault = rules.add(filter, crate::Fault::IgnoredSync);
@@ -93,11 +93,11 @@ impl Journal {
     }
 }
 
-/// Iterates over the prefixes of a journal. Each item is the number of operations and a separate disk as it was after them, before
-/// any power cut. For a crash, call [`Disk::power_cut`]; for several, call [`Disk::fork`] first.
+/// Iterates over the prefixes of a journal. Each item is the number of operations and a separate disk as it was after
+/// them, before any power cut. For a crash, call [`Disk::power_cut`]; for several, call [`Disk::fork`] first.
 ///
-/// The whole iteration costs as much as performing the operations once, plus one copy of each changed file. Drop each disk before
-/// the next one, or more files are copied.
+/// The whole iteration costs as much as performing the operations once, plus one copy of each changed file. Drop each
+/// disk before the next one, or more files are copied.
 #[derive(Clone, Debug)]
 pub struct Prefixes<'a> {
     journal: &'a Journal,

@@ -13,15 +13,15 @@ pub struct FileId(pub(crate) usize);
 pub enum SyncEffect {
     /// It made everything durable.
     Durable,
-    /// It returned an error. A file's unsynced bytes stay visible until the next power cut, but reach the disk only if they are
-    /// written again. A directory's changes wait for the next sync.
+    /// It returned an error. A file's unsynced bytes stay visible until the next power cut, but reach the disk only if
+    /// they are written again. A directory's changes wait for the next sync.
     Failed,
     /// It returned success and did nothing; see [`Disk::ignore_syncs`](crate::Disk::ignore_syncs).
     Ignored,
 }
 
-/// One change of the disk, with everything needed to repeat it. Positions and sizes are in bytes. A file's path is the one it had
-/// at that time.
+/// One change of the disk, with everything needed to repeat it. Positions and sizes are in bytes. A file's path is the
+/// one it had at that time.
 #[derive(Clone, Debug)]
 #[expect(missing_docs, reason = "the fields are what their names say")]
 pub enum Operation {

@@ -41,7 +41,8 @@ pub(crate) struct State {
 
 #[derive(Default)]
 pub(crate) struct Shared {
-    /// Not a `parking_lot` mutex, which can be handed to a waiting thread of a paused node and would then block the test.
+    /// Not a `parking_lot` mutex, which can be handed to a waiting thread of a paused node and would then block the
+    /// test.
     state: Mutex<State>,
     pub(crate) changed: Condvar,
 }

@@ -6,7 +6,8 @@ use quorate_record::{
 
 use super::{Mode, Outcome, bounded};
 
-/// Position and size of all header fields, and of the first bytes after the header, which belong to the codec or the first record.
+/// Position and size of all header fields, and of the first bytes after the header, which belong to the codec or the
+/// first record.
 pub(crate) const FIELDS: [(usize, usize); 18] = [
     (1, 8),
     (9, 4),
@@ -35,12 +36,13 @@ const GZIP_STATE: usize = 64 << 10;
 /// A growing buffer may be twice as large as needed, and the old buffer still exists while it moves.
 const GROWTH: usize = 3;
 
-/// Decoding a batch allocates no more than its bytes can justify: nothing for uncompressed records; otherwise the most that the
-/// codec can make of them, within the limit. If the records decode, building a new batch from them gives the same records.
+/// Decoding a batch allocates no more than its bytes can justify: nothing for uncompressed records; otherwise the most
+/// that the codec can make of them, within the limit. If the records decode, building a new batch from them gives the
+/// same records.
 ///
-/// In numbers: 2 KiB, plus three times the smaller of the limit and `22` (Snappy), `255` (LZ4), `1,032` (gzip) or `32,768`
-/// (Zstandard) times the size, plus 64 KiB for gzip. Iterating over `n` bytes of records may allocate 2 KiB and
-/// `n * (1 + 3 * size_of::<Header>() / 2)`.
+/// In numbers: 2 KiB, plus three times the smaller of the limit and `22` (Snappy), `255` (LZ4), `1,032` (gzip) or
+/// `32,768` (Zstandard) times the size, plus 64 KiB for gzip. Iterating over `n` bytes of records may allocate 2 KiB
+/// and `n * (1 + 3 * size_of::<Header>() / 2)`.
 pub fn batch(data: &[u8]) -> Outcome {
     let Some((mode, bytes)) = Mode::split(data) else { return Outcome::Refused };
     let mut bytes = bytes.to_vec();

@@ -9,8 +9,8 @@ const HEAD_SIZE: usize = 32;
 pub(crate) const FIELDS: [(usize, usize); 12] =
     [(5, 1), (9, 8), (17, 4), (21, 4), (25, 4), (29, 4), (33, 8), (41, 8), (49, 8), (57, 8), (65, 8), (73, 8)];
 
-/// Decoding a checkpoint allocates no more than its size plus a counter: the size proves all counts, and the state is not copied.
-/// Encoding it again gives the same bytes, except the reserved ones.
+/// Decoding a checkpoint allocates no more than its size plus a counter: the size proves all counts, and the state is
+/// not copied. Encoding it again gives the same bytes, except the reserved ones.
 pub fn checkpoint(data: &[u8]) -> Outcome {
     let Some((mode, bytes)) = Mode::split(data) else { return Outcome::Refused };
     let mut bytes = bytes.to_vec();

@@ -28,8 +28,9 @@ fn is_batch(code: u8) -> bool {
     plain.iter().chain(&of_transactions).any(|kind| *kind as u8 == code)
 }
 
-/// Decodes the input as a frame on disk, with the salt from the input, and as a frame on the wire. Neither copies any bytes. A
-/// decoded frame never needs more bytes than the input has. Encoding it again gives the same bytes, except the reserved ones.
+/// Decodes the input as a frame on disk, with the salt from the input, and as a frame on the wire. Neither copies any
+/// bytes. A decoded frame never needs more bytes than the input has. Encoding it again gives the same bytes, except the
+/// reserved ones.
 pub fn frame(data: &[u8]) -> Outcome {
     let Some((mode, rest)) = Mode::split(data) else { return Outcome::Refused };
     let Some((salt, bytes)) = rest.split_first_chunk() else { return Outcome::Refused };

@@ -27,8 +27,8 @@ pub(crate) const FIELDS: [(usize, usize); 16] = [
     (85, 4),
 ];
 
-/// Decoding an index allocates no more than its size. Encoding it again gives the same bytes, except the reserved ones. Its points
-/// ascend, and a lookup finds the same point as a linear search.
+/// Decoding an index allocates no more than its size. Encoding it again gives the same bytes, except the reserved ones.
+/// Its points ascend, and a lookup finds the same point as a linear search.
 pub fn index(data: &[u8]) -> Outcome {
     let Some((mode, bytes)) = Mode::split(data) else { return Outcome::Refused };
     let mut bytes = bytes.to_vec();

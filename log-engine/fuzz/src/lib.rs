@@ -1,7 +1,9 @@
-//! Properties of the decoders that must hold for any input. Each fuzz target is a function that panics if a property does not hold.
+//! Properties of the decoders that must hold for any input. Each fuzz target is a function that panics if a property
+//! does not hold.
 //!
-//! The targets run in two ways. `cargo +nightly fuzz run <target>` searches until it is stopped. And the engine's test `format`
-//! includes this file by its path, and runs the whole corpus and some mutations of it within seconds, on stable Rust.
+//! The targets run in two ways. `cargo +nightly fuzz run <target>` searches until it is stopped. And the engine's test
+//! `format` includes this file by its path, and runs the whole corpus and some mutations of it within seconds, on
+//! stable Rust.
 //!
 //! The first byte of an input is its [`Mode`], which lets a mutation pass the checksums. For a frame, the salt follows.
 
@@ -48,8 +50,8 @@ pub const TARGETS: [Target; 5] = [
     Target { name: "segment_header", run: segment_header, fields: &segment_header::FIELDS },
 ];
 
-/// Room for the counter that a shared buffer gets with its second owner. This is the only allocation that does not depend on the
-/// input's size.
+/// Room for the counter that a shared buffer gets with its second owner. This is the only allocation that does not
+/// depend on the input's size.
 const COUNTER_SIZE: usize = 64;
 
 /// Runs a decoder and checks that it never holds more than `bytes_max` bytes of new memory.

@@ -95,8 +95,8 @@ impl Search {
 }
 
 impl KeyIndex {
-    /// Opens the index with as many of its files as are usable, or with none if it is `rebuilt`. Deletes its other files.
-    /// Blocks.
+    /// Opens the index with as many of its files as are usable, or with none if it is `rebuilt`. Deletes its other
+    /// files. Blocks.
     pub fn open(shared: Arc<KeyIndexes>, replica: ReplicaId, partitions: u32, is_rebuilt: bool) -> io::Result<Self> {
         let mut files = shared.list()?;
         let mut state = State::default();
@@ -240,8 +240,8 @@ impl KeyIndex {
             state.index_files.splice(first..end, [index_file]).filter(|index_file| index_file.offsets != offsets),
         );
         drop((state, files));
-        // Otherwise a power cut could lose the new name, and with it rows whose files are removed or whose records are only in the
-        // archive. A failure leaves the removals to the next start.
+        // Otherwise a power cut could lose the new name, and with it rows whose files are removed or whose records are
+        // only in the archive. A failure leaves the removals to the next start.
         if vfs.sync_directory(&self.shared.directory).is_ok() {
             replaced.iter().for_each(|index_file| drop(vfs.remove_file(&path(&index_file.offsets))));
         }

@@ -6,9 +6,9 @@
 //!          a misplaced record u64 (all ones: there is none)
 //! rows     all other blocks: up to 204 rows of hash 3 × u32, and offset × 2 + is_transactional u64
 //! ```
-//! Integers are little-endian. A checksum also covers the secret, the replica, the offsets and the number of the block, so
-//! a block in the wrong place or of an earlier index counts as damage. A damaged file is discarded, and rebuilt. One of another
-//! version is kept, and the index does not open.
+//! Integers are little-endian. A checksum also covers the secret, the replica, the offsets and the number of the block,
+//! so a block in the wrong place or of an earlier index counts as damage. A damaged file is discarded, and rebuilt. One
+//! of another version is kept, and the index does not open.
 
 use std::{
     io::{self, IoSlice},

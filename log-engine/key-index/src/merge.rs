@@ -69,8 +69,9 @@ impl Deleted<'_> {
     }
 }
 
-/// Returns the files to merge next, if any. Expired files become one without rows, so that the files still begin at offset 0
-/// and a lost file is noticed. Of the others, each must be more than twice as large as all later ones together.
+/// Returns the files to merge next, if any. Expired files become one without rows, so that the files still begin at
+/// offset 0 and a lost file is noticed. Of the others, each must be more than twice as large as all later ones
+/// together.
 pub fn plan(index_files: &[IndexFile], log_start_offset: u64) -> Option<&[IndexFile]> {
     let (expired, live) =
         index_files.split_at(index_files.partition_point(|index_file| index_file.offsets.end <= log_start_offset));

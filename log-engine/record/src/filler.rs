@@ -12,7 +12,8 @@ const PRODUCER_ID: i64 = i64::MAX;
 /// The key (version 0, commit), the value (version 0, coordinator epoch 0) and no headers, as encoded.
 const COMMIT: [u8; 13] = [8, 0, 0, 0, 1, 12, 0, 0, 0, 0, 0, 0, 0];
 
-/// Returns a commit marker at `offset`, in a batch that ends at `last`, for the response to a fetch that finds a gap up to there.
+/// Returns a commit marker at `offset`, in a batch that ends at `last`, for the response to a fetch that finds a gap up
+/// to there.
 ///
 /// Consumers move their position past a marker without delivering it. Without one, the position would never reach the
 /// end offset, which Kafka Connect and Kafka Streams wait for. An empty batch would stall kafkajs. franz-go orders the

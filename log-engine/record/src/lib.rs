@@ -2,8 +2,8 @@
 //!
 //! A batch keeps the same bytes end to end: the producer sends them, Raft replicates them, the disk stores them, and
 //! the consumer gets them. This crate builds batches ([`BatchBuilder`]), checks them where they enter the system
-//! ([`validate`], [`RecordsCheck`]), stamps their position into them ([`stamp`]) and decodes them ([`split_batches`], [`decode_batch`]).
-//! A [`RecordReader`] decodes them incrementally, within a memory limit.
+//! ([`validate`], [`RecordsCheck`]), stamps their position into them ([`stamp`]) and decodes them ([`split_batches`],
+//! [`decode_batch`]). A [`RecordReader`] decodes them incrementally, within a memory limit.
 //!
 //! A batch is a 61-byte big-endian header ([`layout`]), followed by the records, which may be compressed. The CRC-32C
 //! covers everything from byte 21 on. The bytes before it ([`UNPROTECTED_SIZE`]) change when the leader assigns
@@ -15,8 +15,8 @@
 //! Quorate's own clients write batches with LZ4, Zstandard or no compression. [`validate_of_kafka`] also accepts
 //! batches from Kafka clients, and [`decode_batch`] reads them.
 //!
-//! Compaction removes records from a batch ([`retain_records`]). The others keep their offsets, so such a batch may have
-//! gaps. The decoders accept it, and [`validate`] does not.
+//! Compaction removes records from a batch ([`retain_records`]). The others keep their offsets, so such a batch may
+//! have gaps. The decoders accept it, and [`validate`] does not.
 //!
 //! Framing on disk and on the wire is in `quorate-log-engine`. Quorate does not store control batches or Kafka's
 //! older message formats.

@@ -109,8 +109,8 @@ impl RecordReader {
         Self { copied_size_min: size, ..self }
     }
 
-    /// Returns the next record. Before it allocates, it calls `reserve` with the total number of bytes that decompression
-    /// and this record need, and stops if the result is false.
+    /// Returns the next record. Before it allocates, it calls `reserve` with the total number of bytes that
+    /// decompression and this record need, and stops if the result is false.
     pub fn read(&mut self, mut reserve: impl FnMut(usize) -> bool) -> ReadStep {
         let read = match self.next_head(&mut reserve) {
             Ok(Some(head)) => self.decode(head, &mut reserve),

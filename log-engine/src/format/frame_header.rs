@@ -78,7 +78,8 @@ pub enum FrameKind {
     TransactionalBatch = 13,
     /// Like `TransactionalBatch`, written by a Kafka client.
     KafkaTransactionalBatch = 14,
-    /// The outcome of a transaction, as a batch of one record that no reader gets. It has the transaction's number, too.
+    /// The outcome of a transaction, as a batch of one record that no reader gets. It has the transaction's number,
+    /// too.
     Marker = 15,
     /// A page of the index of aborted transactions.
     Aborts = 16,

@@ -23,8 +23,8 @@
 //! *Frame checksums are salted* with the checksum of the segment's header. So neither a frame of another segment nor a
 //! frame inside a record's value can be mistaken for a frame of this segment.
 //!
-//! *A recycled file* has frames of a trimmed segment after its own, and then ends with `RECYCLED`. Only the newest segment can.
-//! Recovery truncates them like a torn write, so the trailer affects only what is reported.
+//! *A recycled file* has frames of a trimmed segment after its own, and then ends with `RECYCLED`. Only the newest
+//! segment can. Recovery truncates them like a torn write, so the trailer affects only what is reported.
 //!
 //! *A repaired segment* ([`crate::RepairReport`]) looks unchanged to its readers: same header checksum, seal and
 //! length. Lost local frames are replaced by log starts. To get the required checksums, a rebuilt frame header uses 4

@@ -85,7 +85,8 @@ pub enum SegmentHeaderError {
     Format(u8),
 }
 
-/// Returns true if the checksum proves that this build's format number was overwritten, alone or with the bytes after it.
+/// Returns true if the checksum proves that this build's format number was overwritten, alone or with the bytes after
+/// it.
 fn has_damage_around_format(bytes: &[u8]) -> bool {
     let Some(mut restored) = bytes.first_chunk::<SEGMENT_HEADER_SIZE>().copied() else { return false };
     (0..=2).any(|vote| {

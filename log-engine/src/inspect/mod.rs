@@ -102,7 +102,8 @@ fn pulse(vfs: &dyn Vfs, directory: &Path, listing: &Listing) -> io::Result<(BTre
     Ok((listing.segments.clone(), ends))
 }
 
-/// Returns true if a frame now follows those that were read. Unlike [`pulse`], this also notices writes to a recycled file.
+/// Returns true if a frame now follows those that were read. Unlike [`pulse`], this also notices writes to a recycled
+/// file.
 fn has_grown(vfs: &dyn Vfs, segment: &SegmentInspection) -> bool {
     let (SegmentState::Active, Some(header), Some(span)) = (segment.state, segment.header, segment.span) else {
         return false;

@@ -149,8 +149,8 @@ pub struct SegmentInspection {
     pub frames: FrameCounts,
     /// Zeros at the end of the file, written ahead.
     pub zero_bytes: u64,
-    /// In the active segment: bytes after the last intact frame, except the zeros written ahead. In a recycled file, only those in
-    /// the same block.
+    /// In the active segment: bytes after the last intact frame, except the zeros written ahead. In a recycled file,
+    /// only those in the same block.
     pub torn_bytes: u64,
     /// Other bytes after the end: truncated frames, or the old contents of a recycled file.
     pub stale_bytes: u64,

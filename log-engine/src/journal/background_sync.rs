@@ -97,8 +97,8 @@ impl DirtySegment {
         self.file.synced_to() >= self.end || self.log.is_closed() && is_gone() || self.settle() || is_gone()
     }
 
-    /// Syncs the segment if it was not synced since. Returns false if that fails, and poisons the log, unless it is open and
-    /// only its buffer has found no space. The buffer stays readable, and is written by a later attempt.
+    /// Syncs the segment if it was not synced since. Returns false if that fails, and poisons the log, unless it is
+    /// open and only its buffer has found no space. The buffer stays readable, and is written by a later attempt.
     fn settle(&self) -> bool {
         let settled = self.file.settle();
         if let Err(error) = &settled

@@ -75,7 +75,8 @@ pub struct JournalOptions {
     /// Smaller writes always use the journal. Those of up to eight times this size use it if the disk syncs slowly.
     pub small_write_bytes: u64,
     /// The minimum time between the starts of two rounds, so that each round serves more logs. It does not apply while
-    /// only one or two logs are writing. If syncs take at least this long, the next round is written during each of them.
+    /// only one or two logs are writing. If syncs take at least this long, the next round is written during each of
+    /// them.
     pub round_interval: Duration,
     /// Writes that have been in the journal for this long (at most twice as long) are synced in their segments even if
     /// the region is not full, so that startup never depends on old rounds.
@@ -143,8 +144,8 @@ impl Journals {
         Ok((Self { vfs: vfs.clone(), directory: directory.clone(), current }, journals))
     }
 
-    /// Replays the journal into those of these logs that were closed after a failed sync. Their rounds are intact, because a
-    /// region is not reused while one of its segments is unsettled.
+    /// Replays the journal into those of these logs that were closed after a failed sync. Their rounds are intact,
+    /// because a region is not reused while one of its segments is unsettled.
     pub(crate) fn replay_failed(&self, logs: impl Iterator<Item = Arc<Shared>>) -> io::Result<()> {
         let failed: Vec<_> = logs.filter_map(|log| Some((log.unsettled()?, log))).collect();
         if failed.is_empty() {
@@ -243,7 +244,8 @@ fn at(path: &Path) -> impl FnOnce(io::Error) -> io::Error {
 }
 
 /// The advice for a damaged or missing journal.
-const ADVICE: &str = "this journal may hold the last entries of any replica on this node: mount its disk, move the file back, or replace the node";
+const ADVICE: &str = "this journal may hold the last entries of any replica on this node: mount its disk, move the \
+     file back, or replace the node";
 
 /// The error for a journal that cannot be trusted.
 fn unusable(path: &Path, failure: &StorageFailure, advice: &str) -> io::Error {

@@ -104,7 +104,8 @@ impl JournalFile {
         }
         if let Some(error) = unreadable {
             // A write may have failed there. In that case the rounds end before it, and nothing is missing.
-            tracing::error!(%error, "part of the journal is unreadable; if it held the newest round, some logs lack their last acknowledged entries");
+            tracing::error!(%error, "part of the journal is unreadable; if it held the newest round, some logs lack \
+                 their last acknowledged entries");
         }
         Ok(newest.map_or_else(Vec::new, |(_, needed_from)| rounds.split_off(&needed_from).into_values().collect()))
     }

@@ -121,7 +121,8 @@ fn replay_or_mark(vfs: &dyn Vfs, directory: &Path, kept: &[JournaledWrite]) -> i
         Err(ReplayError::Fatal(error)) => Err(error),
         // One damaged log must not prevent all others from opening.
         Err(ReplayError::Log(error)) => {
-            tracing::error!(directory = %directory.display(), %error, "cannot replay the last entries of a log: the journal keeps them for the next attempt");
+            tracing::error!(directory = %directory.display(), %error, "cannot replay the last entries of a log: the \
+                 journal keeps them for the next attempt");
             let reason: String = error.to_string().chars().take(REASON_MAX / 4).collect();
             replace_file(vfs, directory, &mark, reason.as_bytes()).map_err(at(&mark))?;
             Ok(None)

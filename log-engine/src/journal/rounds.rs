@@ -160,7 +160,8 @@ impl Journal {
     }
 
     fn fail(&mut self, error: &io::Error) {
-        tracing::error!(path = %self.path.display(), %error, "the journal has failed: each log syncs its own file until the node restarts");
+        tracing::error!(path = %self.path.display(), %error, "the journal has failed: each log syncs its own file \
+             until the node restarts");
         self.status().fail();
         self.hand_over();
     }

@@ -9,7 +9,8 @@ const SYNCS_THAT_DOUBLE: u32 = 4;
 /// A write of this many times the small size is large.
 const LARGE_FACTOR: u64 = 8;
 
-/// The sizes between which the choice depends on the disk: small writes always use the journal, and large ones never do.
+/// The sizes between which the choice depends on the disk: small writes always use the journal, and large ones never
+/// do.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WriteSizes {
     pub(super) small_below: u64,

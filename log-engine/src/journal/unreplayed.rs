@@ -29,7 +29,8 @@ use crate::{
 };
 
 const REFUSED: &str = "refused";
-const ADVICE: &str = "this file holds the last entries of some logs: move it back, or remove it, in which case those logs cannot be opened";
+const ADVICE: &str = "this file holds the last entries of some logs: move it back, or remove it, in which case those \
+     logs cannot be opened";
 
 /// The size at which the collected pieces are written as a round.
 const ROUND_BYTES: usize = 1 << 20;

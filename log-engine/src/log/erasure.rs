@@ -16,9 +16,9 @@ use crate::{
 
 impl Log {
     /// Returns true if no file in the log's directory has an entry before `index`. That includes segments that have
-    /// left the chain but not the disk, recycled files, and the temporary files of repairs. Otherwise repeats the removals that have
-    /// failed or were deferred, so the caller should ask again. It trims nothing, and does not cover the journal: see
-    /// [`LogEngine::erase_journal`](crate::LogEngine::erase_journal). Blocks.
+    /// left the chain but not the disk, recycled files, and the temporary files of repairs. Otherwise repeats the
+    /// removals that have failed or were deferred, so the caller should ask again. It trims nothing, and does not cover
+    /// the journal: see [`LogEngine::erase_journal`](crate::LogEngine::erase_journal). Blocks.
     ///
     /// # Errors
     /// If the directory cannot be read or changed.

@@ -43,14 +43,14 @@ impl Log {
         state.segments.iter().map(info).collect()
     }
 
-    /// Changes [`LogOptions::segment_bytes`](crate::LogOptions::segment_bytes). If the active segment is larger already,
-    /// the next append seals it.
+    /// Changes [`LogOptions::segment_bytes`](crate::LogOptions::segment_bytes). If the active segment is larger
+    /// already, the next append seals it.
     pub fn set_segment_bytes(&self, bytes: u64) {
         self.shared.set_segment_bytes(bytes);
     }
 
-    /// Lets a busy log reuse the files of trimmed segments. Their bytes then stay on the disk for up to a minute, or until
-    /// [`Log::erase_before`]. Off by default.
+    /// Lets a busy log reuse the files of trimmed segments. Their bytes then stay on the disk for up to a minute, or
+    /// until [`Log::erase_before`]. Off by default.
     pub fn set_recycling(&self, is_on: bool) {
         self.shared.recycles.store(is_on, std::sync::atomic::Ordering::Relaxed);
     }

@@ -67,8 +67,8 @@ impl OpenSegments {
         if let Some(open) = self.cache().get(&key).filter(|open| Arc::ptr_eq(&open.file, file)) {
             return Ok(open.clone());
         }
-        // Open the file without the lock, so that others can read. If two readers open the same segment, the later one stays in the
-        // cache.
+        // Open the file without the lock, so that others can read. If two readers open the same segment, the later one
+        // stays in the cache.
         let handle = match open_segment_file(log, file, extent) {
             Err(error) if error.shortage() == Some(Shortage::Files) => {
                 self.forget_all();
@@ -154,9 +154,9 @@ impl OpenSegment {
         Ok(self.index.get_or_init(|| index))
     }
 
-    /// Builds the index from the segment; returns it and whether it is complete. It ends at the first damage, because offsets and
-    /// times after it are unknown. A read beyond that point then meets the damage. Damage before the start of the log does not
-    /// count.
+    /// Builds the index from the segment; returns it and whether it is complete. It ends at the first damage, because
+    /// offsets and times after it are unknown. A read beyond that point then meets the damage. Damage before the start
+    /// of the log does not count.
     fn build(
         &self,
         log: &Shared,

@@ -94,8 +94,8 @@ pub(crate) fn stated(batch: &BatchHeader) -> Option<i64> {
 
 /// Returns the offset and the timestamp of each record, if this is a batch that was accepted.
 ///
-/// Keys, values and headers are not decoded. The rest of a batch that cannot be decompressed or split into records counts
-/// as one record with the timestamp from the batch header.
+/// Keys, values and headers are not decoded. The rest of a batch that cannot be decompressed or split into records
+/// counts as one record with the timestamp from the batch header.
 pub fn record_timestamps(frame: &Frame) -> impl Iterator<Item = (u64, i64)> {
     let batch = frame.stamp.zip(BatchHeader::parse(&frame.payload).ok());
     batch.into_iter().flat_map(|(stamp, header)| {

@@ -1,8 +1,8 @@
 //! The tail cache: the newest frames of all logs of a node, with a common limit in bytes.
 //!
-//! Frames leave in the order in which they came, whichever log they belong to. So busy logs get the memory, and idle ones
-//! none. The *position* of a frame is the number of bytes that all logs had added up to its end. A busy log drops its expired
-//! frames after each sync, and the cache visits the logs that have become idle.
+//! Frames leave in the order in which they came, whichever log they belong to. So busy logs get the memory, and idle
+//! ones none. The *position* of a frame is the number of bytes that all logs had added up to its end. A busy log drops
+//! its expired frames after each sync, and the cache visits the logs that have become idle.
 //!
 //! Frames that are not on stable storage yet stay in memory, whatever the limit. Their number is bounded by what
 //! callers have in flight.

@@ -237,7 +237,8 @@ pub(crate) fn decode_header(
     Ok(Some(SegmentHeader::decode(&head)))
 }
 
-/// The checkpoint of a segment; `None` if it is missing or damaged. Fails if it is unreadable, or if another build has written it.
+/// The checkpoint of a segment; `None` if it is missing or damaged. Fails if it is unreadable, or if another build has
+/// written it.
 fn load_checkpoint(
     vfs: &dyn Vfs,
     directory: &Path,
@@ -277,8 +278,8 @@ pub(crate) fn read_checkpoint(
     Ok(Some(checkpoint))
 }
 
-/// Fails if an index or checkpoint file has the format of another build. The checksum distinguishes such a file from one whose
-/// version is damaged.
+/// Fails if an index or checkpoint file has the format of another build. The checksum distinguishes such a file from
+/// one whose version is damaged.
 pub(crate) fn check_format(vfs: &dyn Vfs, path: PathBuf) -> Result<(), OpenError> {
     let foreign_format = || {
         let file = read_small_file(vfs, &path, Checkpoint::SIZE_MAX.max(IndexFile::SIZE_MAX)).ok()??;

@@ -29,7 +29,8 @@ pub(crate) fn nonzero_end(file: &dyn VfsFile, from: u64, to: u64) -> io::Result<
     Ok(from)
 }
 
-/// Returns the size of the torn write at `end`. In a recycled file, only that in the last block can be told from stale bytes.
+/// Returns the size of the torn write at `end`. In a recycled file, only that in the last block can be told from stale
+/// bytes.
 pub(crate) fn torn_bytes(file: &dyn VfsFile, end: u64, size: u64) -> io::Result<u64> {
     let mut trailer = [0; RECYCLED_TRAILER.len()];
     if size > end {
@@ -39,8 +40,8 @@ pub(crate) fn torn_bytes(file: &dyn VfsFile, end: u64, size: u64) -> io::Result<
     Ok(nonzero_end(file, end, limit)? - end)
 }
 
-/// Truncates a torn or stale tail and rewrites all bytes after the last durable mark. After a failed `fsync`, the page cache may
-/// mark pages clean that never reached the disk. Returns the number of bytes torn and the number rewritten.
+/// Truncates a torn or stale tail and rewrites all bytes after the last durable mark. After a failed `fsync`, the page
+/// cache may mark pages clean that never reached the disk. Returns the number of bytes torn and the number rewritten.
 pub(super) fn rewrite_tail(file: &dyn VfsFile, size: u64, scanned: &SegmentScan) -> io::Result<(u64, u64)> {
     // Zeros after the end are not a torn tail. They were written ahead and are kept.
     let written_end = nonzero_end(file, scanned.end, size)?;

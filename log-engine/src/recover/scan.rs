@@ -215,8 +215,8 @@ impl SegmentScanner<'_> {
 /// Returns true if a later frame header records that the bytes at `position` had been on stable storage. If so, a bad
 /// frame there is damage; otherwise it is a torn tail.
 ///
-/// Stale frames cannot mislead this search, because a segment never overwrites its own frames. Record values and the old frames of a
-/// recycled file cannot either, because header checksums are salted.
+/// Stale frames cannot mislead this search, because a segment never overwrites its own frames. Record values and the
+/// old frames of a recycled file cannot either, because header checksums are salted.
 pub(crate) fn was_durable(file: &dyn VfsFile, salt: u32, size: u64, position: u64) -> io::Result<bool> {
     let mut window = Window::new(file, size);
     let mut at = position + ALIGNMENT;

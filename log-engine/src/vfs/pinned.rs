@@ -45,8 +45,8 @@ impl PinnedDirectory {
         &self.path
     }
 
-    /// Returns the path to use for its files. On Linux, it leads to this directory as long as this value exists. Elsewhere it is the
-    /// original path, which is safe to use only right after [`check`](Self::check).
+    /// Returns the path to use for its files. On Linux, it leads to this directory as long as this value exists.
+    /// Elsewhere it is the original path, which is safe to use only right after [`check`](Self::check).
     #[must_use]
     pub fn stable_path(&self) -> &Path {
         &self.stable_path

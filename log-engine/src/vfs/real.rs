@@ -104,7 +104,8 @@ impl Vfs for RealVfs {
         match removed {
             Err(error) if matches!(error.kind(), io::ErrorKind::DirectoryNotEmpty | io::ErrorKind::ResourceBusy) => {
                 let shown = directory.canonicalize().unwrap_or_else(|_| directory.to_owned());
-                tracing::info!(directory = %shown.display(), "deleted a log, but kept its directory: it contains other files, or is a mount point");
+                tracing::info!(directory = %shown.display(), "deleted a log, but kept its directory: it contains other \
+                     files, or is a mount point");
                 return self.sync_directory(directory);
             }
             removed => removed?,

@@ -1,5 +1,5 @@
-//! Frees the blocks of deleted segments gradually. Freeing a whole segment at once can block all syncs of the file system for a tenth of a
-//! second, especially if it is mounted with `discard`.
+//! Frees the blocks of deleted segments gradually. Freeing a whole segment at once can block all syncs of the file
+//! system for a tenth of a second, especially if it is mounted with `discard`.
 
 use std::{
     fs::{self, File},
@@ -18,7 +18,8 @@ use crate::format::is_log_file;
 
 /// The bytes that one truncation frees.
 pub(crate) const TRUNCATION_STEP: u64 = 2 << 20;
-/// Each queued file holds a descriptor. Further ones are freed at once, so that no deletion waits for those of other logs.
+/// Each queued file holds a descriptor. Further ones are freed at once, so that no deletion waits for those of other
+/// logs.
 const QUEUED_MAX: usize = 64;
 
 /// Deleted files, with their directories. If the thread cannot start, each is closed, which frees it at once.
@@ -29,7 +30,8 @@ static QUEUE: LazyLock<SyncSender<(File, PathBuf)>> = LazyLock::new(|| {
     sender
 });
 
-/// Deletes a file. Its name is gone on return, and its disk space is free soon after. A reader that has it open sees it shrink.
+/// Deletes a file. Its name is gone on return, and its disk space is free soon after. A reader that has it open sees it
+/// shrink.
 pub(super) fn remove(path: &Path) -> io::Result<()> {
     // The key index and the journal may still read their files after deleting them.
     let is_of_log = path.file_name().and_then(|name| name.to_str()).is_some_and(is_log_file);

@@ -21,7 +21,8 @@ use crate::{VfsFile, format::BLOCK_BYTES, vfs::TRUNCATION_STEP};
 pub(crate) struct ActiveFile {
     file: Arc<dyn VfsFile>,
     buffer: Mutex<Buffer>,
-    /// The end of the stale tail of a [recycled](super::recycling) file, or 0. Locked before `buffer`, during a write or a truncation.
+    /// The end of the stale tail of a [recycled](super::recycling) file, or 0. Locked before `buffer`, during a write
+    /// or a truncation.
     stale_end: Mutex<u64>,
 }
 

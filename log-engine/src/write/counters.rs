@@ -7,8 +7,8 @@ use std::{
 
 use parking_lot::Mutex;
 
-/// The time after which the fastest sync is forgotten. A busy disk has many slow syncs in a row, and would get even busier if they
-/// sent more writes through the journal.
+/// The time after which the fastest sync is forgotten. A busy disk has many slow syncs in a row, and would get even
+/// busier if they sent more writes through the journal.
 const LATENCY_WINDOW: Duration = Duration::from_secs(1);
 
 /// Counters since the start of the threads.

@@ -21,7 +21,8 @@ use crate::{LogFailure, Shortage, VfsFile, journal::Piece, segment_file::Segment
 
 /// The step by which files grow, if their writes are small.
 pub(crate) const GROWTH_STEP: u64 = 512 << 10;
-/// Only writes smaller than this are followed by zeros. For larger ones, writing the bytes twice costs more than the metadata.
+/// Only writes smaller than this are followed by zeros. For larger ones, writing the bytes twice costs more than the
+/// metadata.
 const SMALL_WRITE_BELOW: u64 = 32 << 10;
 
 static ZEROS: [u8; GROWTH_STEP as usize] = [0; GROWTH_STEP as usize];
@@ -41,7 +42,8 @@ pub(super) struct Dirty {
     parts: Vec<Bytes>,
     mark: Mark,
     done: Vec<Completion>,
-    /// True if nothing waits for the last write, as for a durable mark. It is not buffered, so idle logs have complete files.
+    /// True if nothing waits for the last write, as for a durable mark. It is not buffered, so idle logs have complete
+    /// files.
     ends_with_mark: bool,
 }
 
@@ -79,8 +81,8 @@ impl Dirty {
         guarded(&self.log, &self.file, || self.write_file(is_journaled, counters))
     }
 
-    /// Like [`write`](Self::write), but a full disk poisons the log only if something waits for these bytes. Returns false if the
-    /// write must be repeated.
+    /// Like [`write`](Self::write), but a full disk poisons the log only if something waits for these bytes. Returns
+    /// false if the write must be repeated.
     pub(super) fn write_if_room(&self, is_journaled: bool, counters: &Counters) -> Result<bool, LogFailure> {
         let mut is_written = true;
         guarded(&self.log, &self.file, || match self.write_file(is_journaled, counters) {

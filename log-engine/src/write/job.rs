@@ -7,7 +7,8 @@ use bytes::Bytes;
 use super::roll::Roll;
 use crate::{LogFailure, journal::Journal, segment_file::SegmentFile, shared::Shared};
 
-/// Called once, by a thread of the engine, when the bytes are on stable storage or when that has failed. Must not block.
+/// Called once, by a thread of the engine, when the bytes are on stable storage or when that has failed. Must not
+/// block.
 pub type Completion = Box<dyn FnOnce(Result<(), LogFailure>) + Send>;
 
 pub(crate) enum Job {

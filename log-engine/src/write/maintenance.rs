@@ -211,7 +211,8 @@ fn trim(log: &Arc<Shared>, recycling: &mut RecyclingLogs) -> io::Result<()> {
     loop {
         let Some(base) = log.lock().trim_base() else { return Ok(()) };
         if matches!(checkpoint_state(log, &base.extent), Ok(Some(_))) {
-            // The new start may be buffered, and `inspect` does not read the journal. A full disk must not prevent the trim.
+            // The new start may be buffered, and `inspect` does not read the journal. A full disk must not prevent the
+            // trim.
             let active = log.lock().active().file.clone();
             active.writable().and_then(|file| file.flush()).ok();
             let trimmed = log.lock().take_before(base.extent.number);

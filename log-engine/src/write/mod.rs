@@ -1,4 +1,5 @@
-//! The write path of open logs: the writer threads append, pools sync and roll segments, and the maintenance thread does the rest.
+//! The write path of open logs: the writer threads append, pools sync and roll segments, and the maintenance thread
+//! does the rest.
 
 mod active_file;
 mod commit;

@@ -57,8 +57,8 @@ impl Pool {
     }
 }
 
-/// A panic in a thread of the write path means a broken invariant, and its logs would wait forever. The process therefore aborts
-/// and recovers at its next startup.
+/// A panic in a thread of the write path means a broken invariant, and its logs would wait forever. The process
+/// therefore aborts and recovers at its next startup.
 pub(super) struct AbortOnPanic;
 
 impl Drop for AbortOnPanic {

@@ -1,7 +1,9 @@
-//! Reuse of the files of trimmed segments. Overwriting blocks needs neither allocation nor deallocation, and its syncs commit no metadata.
+//! Reuse of the files of trimmed segments. Overwriting blocks needs neither allocation nor deallocation, and its syncs
+//! commit no metadata.
 //!
-//! A trimmed file becomes a *spare* under a temporary name, which every open removes. A roll gives it a durable header before it gives it
-//! the name of a segment. Its *stale tail*, the old bytes that are not yet overwritten, is truncated before the next segment begins.
+//! A trimmed file becomes a *spare* under a temporary name, which every open removes. A roll gives it a durable header
+//! before it gives it the name of a segment. Its *stale tail*, the old bytes that are not yet overwritten, is truncated
+//! before the next segment begins.
 
 use std::{
     collections::VecDeque,
@@ -71,7 +73,8 @@ impl Recycling {
         }
     }
 
-    /// Starts a segment in a spare. Returns false if there is none. Can be repeated after a shortage of file descriptors.
+    /// Starts a segment in a spare. Returns false if there is none. Can be repeated after a shortage of file
+    /// descriptors.
     pub(super) fn begin(
         &mut self,
         log: &Shared,

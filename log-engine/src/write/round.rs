@@ -1,12 +1,14 @@
 //! The rounds of a writer thread (group commit).
 //!
-//! A round combines the queued writes of each log, and writes them to its segment. Some become durable with one sync of the
-//! [journal](crate::journal), the others with [concurrent syncs](super::syncs) of their segments. While a log syncs or rolls its
-//! segment, its jobs stay in its backlog, and the other logs continue. On a slow disk that also holds for the journal's sync, which then
-//! runs on another thread. On a fast one, the two wake-ups would cost more than the wait.
+//! A round combines the queued writes of each log, and writes them to its segment. Some become durable with one sync of
+//! the [journal](crate::journal), the others with [concurrent syncs](super::syncs) of their segments. While a log syncs
+//! or rolls its segment, its jobs stay in its backlog, and the other logs continue. On a slow disk that also holds for
+//! the journal's sync, which then runs on another thread. On a fast one, the two wake-ups would cost more than the
+//! wait.
 //!
 //! *Invariant:* a write enters the journal only if all earlier writes of its log are durable, or in the same round.
-//! Otherwise a recovery could cut the log before it, and a later replay would overwrite the entries that have taken its place.
+//! Otherwise a recovery could cut the log before it, and a later replay would overwrite the entries that have taken its
+//! place.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -191,7 +193,8 @@ impl Writer {
             roll.log.poison(&std::io::Error::from(Shortage::Files).to_string(), true);
         } else if self.stalled.insert(roll.log.id) {
             self.counters.waiting.fetch_add(1, Relaxed);
-            tracing::warn!(directory = %roll.log.directory.display(), "open file limit reached: a log cannot create its next segment, and its writes are stalled; raise the limit");
+            tracing::warn!(directory = %roll.log.directory.display(), "open file limit reached: a log cannot create \
+                 its next segment, and its writes are stalled; raise the limit");
         }
         self.retries.push_back((Instant::now() + STALL_PAUSE, roll));
     }
@@ -227,7 +230,8 @@ impl Writer {
             return;
         }
         let sizes = self.admission.as_ref().map_or_else(WriteSizes::default, |journal| journal.sizes);
-        // Smaller writes gain more from being combined, and from returning to the journal, than from being written early.
+        // Smaller writes gain more from being combined, and from returning to the journal, than from being written
+        // early.
         let may_overlap = matches!(&step, Step::Write(write) if sizes.is_large(write.bytes()));
         if !may_overlap && self.syncs.resume_later(log, &self.queue) {
             backlog.push_front(step);

@@ -148,7 +148,8 @@ fn a_crash_at_any_change_of_the_disk_loses_nothing_acknowledged() {
             let context = format!("{cut:?} after {changes} changes");
             fixture.open().unwrap_or_else(|error| panic!("{context}: {error}"));
             model.check_opened(&fixture, &context);
-            // The entries of the reopened log must be on stable storage, even if the earlier process had not synced them.
+            // The entries of the reopened log must be on stable storage, even if the earlier process had not synced
+            // them.
             fixture.options.must_exist = true;
             fixture.power_cut_and_open(PowerCut::LoseAll).unwrap();
             model.check_opened(&fixture, &format!("{context}, then once more"));

@@ -27,8 +27,8 @@ enum Step {
 
 use Step::{Append, Mark, OpenAgain, Reopen, Settle, Trim, Truncate, Vote};
 
-/// Rolls segments. Truncates within the cached entries, into older segments and to the beginning of a segment. Trims within a
-/// segment, to the end, and to where a truncation follows.
+/// Rolls segments. Truncates within the cached entries, into older segments and to the beginning of a segment. Trims
+/// within a segment, to the end, and to where a truncation follows.
 const WORKLOAD: &[Step] = &[
     Vote,
     Append(1),
@@ -184,8 +184,8 @@ fn crash_everywhere(run: &Recorded, journal: &Journal, cuts: impl Fn(usize) -> V
             let context = format!("{cut:?} after {length} operations, {done:?} done");
             fixture.open().unwrap_or_else(|error| panic!("{context}: {error}"));
             model.check_opened(&fixture, &context);
-            // The entries of the reopened log must be on stable storage, even if the earlier process had not synced them. And the
-            // log must take new entries after them.
+            // The entries of the reopened log must be on stable storage, even if the earlier process had not synced
+            // them. And the log must take new entries after them.
             fixture.options.must_exist = true;
             fixture.power_cut_and_open(PowerCut::LoseAll).unwrap_or_else(|error| panic!("{context}, twice: {error}"));
             model.check_opened(&fixture, &format!("{context}, then once more"));
@@ -341,7 +341,8 @@ fn what_was_removed_stays_removed() {
 
 #[test]
 fn a_truncation_does_not_follow_what_a_cut_off_removal_has_left() {
-    // Truncate to nothing twice, with an entry after each. The third segment's checkpoint then replaces all earlier entries.
+    // Truncate to nothing twice, with an entry after each. The third segment's checkpoint then replaces all earlier
+    // entries.
     let mut fixture = Fixture::new(1 << 20);
     for term in 1..3 {
         fixture.append_batches(term, 1);

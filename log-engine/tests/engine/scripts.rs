@@ -104,7 +104,8 @@ impl Script {
                 return Ok(String::new());
             }
             "files" => {
-                // Leave out zeros and files that were written ahead: whether they exist depends on the timing of the threads.
+                // Leave out zeros and files that were written ahead: whether they exist depends on the timing of the
+                // threads.
                 fixture.barrier();
                 return Ok(fixture.disk.contents().iter().fold(String::new(), |mut text, (path, bytes)| {
                     let name = path.file_name().unwrap().to_str().unwrap().trim_start_matches('0');

@@ -1,7 +1,7 @@
 //! A log written by version 1, in `tests/fixtures/format-1`. Every later build must read it.
 //!
-//! [`the_fixture_is_written`] wrote it once, and refuses to overwrite it. A later version gets its own directory, and this one
-//! stays.
+//! [`the_fixture_is_written`] wrote it once, and refuses to overwrite it. A later version gets its own directory, and
+//! this one stays.
 
 use std::{
     path::{Path, PathBuf},
@@ -206,8 +206,8 @@ fn write() -> Vec<(PathBuf, Vec<u8>)> {
     writer.batch(1, Compression::Lz4, 20, producer(24), true);
     writer.entry(FrameKind::Command, 1, "a command that will be lost");
     writer.batch(1, Compression::Lz4, 30, producer(44), true);
-    // The new leader does not have the last two entries. One is removed with its segment; the other stays after the segment's
-    // sealed end.
+    // The new leader does not have the last two entries. One is removed with its segment; the other stays after the
+    // segment's sealed end.
     writer.vote(2, 8, false);
     let last = writer.log().next_index() - 3;
     let begun = writer.log().truncate_after(Some(last)).unwrap().unwrap();

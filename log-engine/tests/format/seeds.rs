@@ -61,7 +61,8 @@ fn batches() -> Vec<Seed> {
         seeds.push(seed("batch", name, REPAIR, &flagged));
     }
 
-    // Batches with a valid length and CRC that claim more data than they have, as in the allocation tests of the record crate.
+    // Batches with a valid length and CRC that claim more data than they have, as in the allocation tests of the record
+    // crate.
     let zstd = |size: u64| {
         let mut frame = vec![0x28, 0xb5, 0x2f, 0xfd, 0xe0];
         frame.put_u64_le(size);

@@ -79,7 +79,8 @@ impl Shifts<'_> {
         }
     }
 
-    /// Returns the first partition that could shift from a leader to each other node, in the order of the partitions and their nodes.
+    /// Returns the first partition that could shift from a leader to each other node, in the order of the partitions
+    /// and their nodes.
     fn first_ones(&self, leader: NodeId) -> Vec<(usize, NodeId)> {
         let targets = self.by_nodes.get(&leader).into_iter().flatten();
         let mut first = Vec::from_iter(targets.filter_map(|(node, partitions)| Some((*partitions.first()?, *node))));

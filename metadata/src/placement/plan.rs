@@ -28,7 +28,8 @@ pub enum Goal {
     /// factor or their pinned nodes.
     Required,
     /// Also spread partitions over more failure domains, and give all live nodes the same number of replicas and about
-    /// the same bytes. Nothing is moved to an unresponsive node for this purpose, or fills a disk beyond [`USAGE_MAX_PERCENT`].
+    /// the same bytes. Nothing is moved to an unresponsive node for this purpose, or fills a disk beyond
+    /// [`USAGE_MAX_PERCENT`].
     Even,
 }
 
@@ -54,8 +55,9 @@ pub fn plan_at_most(partitions: &[Placed], nodes: &[NodeLoad], goal: Goal, chang
     planner.changes
 }
 
-/// Replaces the replicas on node `from` of those partitions for which `is_wanted` holds, the partitions with the fewest live replicas
-/// first. `room` has the possible targets, with the bytes that each can still take. A partition without a target is skipped.
+/// Replaces the replicas on node `from` of those partitions for which `is_wanted` holds, the partitions with the fewest
+/// live replicas first. `room` has the possible targets, with the bytes that each can still take. A partition without a
+/// target is skipped.
 #[must_use]
 pub fn plan_rebuild(
     partitions: &[Placed],
@@ -85,7 +87,8 @@ pub(super) const BYTES_APART_SHARE: u64 = 5;
 /// Maximum partitions of a node that are considered for a swap: those whose sizes matter most.
 const SWAPS_LOOKED_AT: usize = 256;
 
-/// The spread of a partition's replicas; greater is better. Five replicas in three domains survive the loss of each only if none has three.
+/// The spread of a partition's replicas; greater is better. Five replicas in three domains survive the loss of each
+/// only if none has three.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Spread {
     domains: usize,
@@ -147,7 +150,8 @@ impl<'a> Planner<'a> {
         self.nodes.get(&node).is_some_and(|load| load.takes_more)
     }
 
-    /// Returns false if the node may lack its volume, and the partition could not do without the replica that a mount would hide.
+    /// Returns false if the node may lack its volume, and the partition could not do without the replica that a mount
+    /// would hide.
     fn is_safe(&self, node: NodeId, at: usize) -> bool {
         let may_lack_its_volume = self.nodes.get(&node).is_some_and(|load| load.may_lack_its_volume);
         !(may_lack_its_volume && needs_all_replicas(self.partitions[at].replication_factor))
@@ -177,7 +181,8 @@ impl<'a> Planner<'a> {
         Spread { domains: counts.len(), in_largest: std::cmp::Reverse(counts.into_values().max().unwrap_or(0)) }
     }
 
-    /// The best node for another replica of a partition: the most domains, then live nodes, then room, then the least load.
+    /// The best node for another replica of a partition: the most domains, then live nodes, then room, then the least
+    /// load.
     fn target(&self, at: usize, without: Option<NodeId>) -> Option<NodeId> {
         self.target_among(at, without, |_| true)
     }
@@ -198,8 +203,8 @@ impl<'a> Planner<'a> {
         free.min_by_key(key).map(|load| load.node)
     }
 
-    /// The replica to drop first: on a node that may not host any, then on an unresponsive node, then on one that may lack its volume, then
-    /// in a domain with another replica, then on the most loaded node.
+    /// The replica to drop first: on a node that may not host any, then on an unresponsive node, then on one that may
+    /// lack its volume, then in a domain with another replica, then on the most loaded node.
     fn superfluous(&self, at: usize) -> Option<NodeId> {
         let key = |node: &NodeId| {
             let live = self.nodes.get(node).is_some_and(|load| load.live);
@@ -301,8 +306,8 @@ impl<'a> Planner<'a> {
     }
 
     /// Balances the number of replicas to within one, as far as the domains allow. Each move goes to a node that
-    /// hosts at least two fewer, so the loop terminates. Without racks and full disks, a move from the fullest node to the emptiest
-    /// always exists: the fuller one has a partition that the other lacks.
+    /// hosts at least two fewer, so the loop terminates. Without racks and full disks, a move from the fullest node to
+    /// the emptiest always exists: the fuller one has a partition that the other lacks.
     fn even(&mut self, changes_max: usize) {
         while self.changes.len() < changes_max
             && let Some((at, drop, add)) = self.next_even()
@@ -382,7 +387,8 @@ impl<'a> Planner<'a> {
         self.partitions[there].bytes.saturating_add(self.partitions[back].bytes)
     }
 
-    /// Returns true if a replica may go from one node to another: its partition is not pinned, and spans no fewer domains afterward.
+    /// Returns true if a replica may go from one node to another: its partition is not pinned, and spans no fewer
+    /// domains afterward.
     fn may_go(&self, at: usize, from: NodeId, to: NodeId) -> bool {
         let nodes = &self.partitions[at].nodes;
         let is_between = nodes.contains(&from) && !nodes.contains(&to);
@@ -407,7 +413,8 @@ impl<'a> Planner<'a> {
             let bytes = self.partitions[*at].bytes;
             (from.saturating_sub(bytes)).abs_diff(to.saturating_add(bytes))
         };
-        // The partitions are sorted by id, which breaks ties. Whether one may go is the costly question, so it comes last.
+        // The partitions are sorted by id, which breaks ties. Whether one may go is the costly question, so it comes
+        // last.
         let mut best: Option<usize> = None;
         for at in self.hosted(drop) {
             if best.is_none_or(|best| difference(&at) < difference(&best))

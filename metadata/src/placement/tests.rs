@@ -74,7 +74,8 @@ fn domains(placed: &Placed, nodes: &[NodeLoad]) -> usize {
     placed.nodes.iter().map(of).collect::<BTreeSet<_>>().len()
 }
 
-/// The fewest moves after which no two nodes differ by more than one. The fullest nodes keep one replica more than the others.
+/// The fewest moves after which no two nodes differ by more than one. The fullest nodes keep one replica more than the
+/// others.
 fn fewest_moves(counts: &BTreeMap<NodeId, usize>) -> usize {
     let total: usize = counts.values().sum();
     let mut sorted: Vec<usize> = counts.values().copied().collect();

@@ -6,8 +6,9 @@ use quorate_cluster_config::{NodeId, limits};
 
 use super::{Domain, NodeLoad};
 
-/// Returns the nodes whose metadata replicas should be voters: an odd number up to `most` (with two nodes, both), in as many failure
-/// domains as possible. Current voters are preferred. Unresponsive nodes come last; nodes that are being removed never vote.
+/// Returns the nodes whose metadata replicas should be voters: an odd number up to `most` (with two nodes, both), in as
+/// many failure domains as possible. Current voters are preferred. Unresponsive nodes come last; nodes that are being
+/// removed never vote.
 #[must_use]
 pub fn choose_voters(nodes: &[NodeLoad], voting: &BTreeSet<NodeId>, most: usize) -> BTreeSet<NodeId> {
     let mut left: Vec<&NodeLoad> = nodes.iter().filter(|load| load.takes_replicas).collect();

@@ -60,7 +60,8 @@ impl MetadataState {
         &self.backup
     }
 
-    /// The clusters whose archives may have a topic of the cluster `own`, newest first. A restored one has none until it is enabled.
+    /// The clusters whose archives may have a topic of the cluster `own`, newest first. A restored one has none until
+    /// it is enabled.
     #[must_use]
     pub fn archived_clusters(&self, own: ClusterId) -> Vec<ClusterId> {
         let has_own = self.ancestors.is_empty() || self.archive.schedule.or(self.archive.former_schedule).is_some();
@@ -73,7 +74,8 @@ impl MetadataState {
         self.timelines.get(&topic)
     }
 
-    /// In a restored cluster, a new topic has a history of its own, because the lost cluster may have had one with its name.
+    /// In a restored cluster, a new topic has a history of its own, because the lost cluster may have had one with its
+    /// name.
     pub(super) fn first_timeline(&self, topic: TopicId) -> Option<Row> {
         let timeline = || Some(Arc::new(Timeline::default().restored(topic.0, &[])));
         (!self.ancestors.is_empty()).then(|| Row::Timeline { topic, timeline: timeline() })

@@ -74,7 +74,8 @@ pub enum HealingChange {
         /// The time, in milliseconds since 1970.
         now_ms: i64,
     },
-    /// Invalidates the token of a rejoined node that runs. A copy of its old directory must not get IDs that have voted.
+    /// Invalidates the token of a rejoined node that runs. A copy of its old directory must not get IDs that have
+    /// voted.
     Started(NodeId),
 }
 

@@ -67,8 +67,8 @@ const CLUSTER_UUIDS: u32 = 7;
 pub(super) const END_REBALANCE: u32 = 7;
 /// The level that introduces compacted topics.
 pub(super) const COMPACTION: u32 = 8;
-/// The level from which new partitions are spread evenly over the racks, and avoid a node that may lack its volume, and from which no
-/// reassignment starts that leads away from a pin.
+/// The level from which new partitions are spread evenly over the racks, and avoid a node that may lack its volume, and
+/// from which no reassignment starts that leads away from a pin.
 pub(super) const SAFER_PLACEMENT: u32 = 13;
 
 /// The level that introduces transactions.

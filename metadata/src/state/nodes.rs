@@ -70,8 +70,8 @@ impl MetadataState {
         self.nodes().filter(move |other| other.id != id && Some(&other.place.peer_address) == address)
     }
 
-    /// Returns true if a node has taken the address of an older one that is not being removed. It may be the same machine without its
-    /// volume, and mounting that would hide the replicas that it has received.
+    /// Returns true if a node has taken the address of an older one that is not being removed. It may be the same
+    /// machine without its volume, and mounting that would hide the replicas that it has received.
     #[must_use]
     pub fn may_lack_its_volume(&self, id: NodeId) -> bool {
         self.at_address_of(id).any(|old| old.id < id && old.leaving.is_none())

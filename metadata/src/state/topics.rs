@@ -205,7 +205,8 @@ impl MetadataState {
         }
         if added > 0 && (options.has_key_index() || before.has_key_index()) {
             return Err(MetadataRefusal::Invalid(format!(
-                "topic {name} has a key index, and more partitions would move its keys; copy its records to a new topic instead"
+                "topic {name} has a key index, and more partitions would move its keys; copy its records to a new \
+                 topic instead"
             )));
         }
         if added > 0 && options.is_protected() {

@@ -103,7 +103,8 @@ pub(crate) fn of_append(partition: PartitionId, error: &AppendError) -> ApiError
         Outcome::OtherTransaction => ApiError::new(
             ErrorCode::Overloaded,
             format!(
-                "partition {index}: the batch does not belong to its producer's open transaction; end that, and try again"
+                "partition {index}: the batch does not belong to its producer's open transaction; end that, and try \
+                 again"
             ),
         ),
         Outcome::TooManyTransactions => ApiError::new(

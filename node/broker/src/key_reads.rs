@@ -77,7 +77,8 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
                 find_led(joined, id)?;
                 continue;
             }
-            let message = "an open transaction holds back acknowledged records of the key; try again, or see `quorate transaction list`";
+            let message = "an open transaction holds back acknowledged records of the key; try again, or see `quorate \
+                 transaction list`";
             return Err(ApiError::new(ErrorCode::NotReady, message));
         }
         let is_complete = is_complete && !is_held_back;

@@ -9,8 +9,8 @@
 //! * `partitions/`: appends, reads, offset lookups and trims. `key_reads.rs` has the reads of one key.
 //! * `admin/`: administration of topics, nodes, users and certificates.
 //! * `coordinators/`: the consumer group coordinators on this node.
-//! * `transactions.rs`: the requests of transactional producers. `transaction_service/` has the coordinators on this node,
-//!   and their exchange with participants.
+//! * `transactions.rs`: the requests of transactional producers. `transaction_service/` has the coordinators on this
+//!   node, and their exchange with participants.
 //! * `archive/`: backups and restores.
 //! * `system_topic.rs`: appends to system topics.
 

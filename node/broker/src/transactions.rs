@@ -100,7 +100,8 @@ pub async fn init(
     let most = session.joined()?.config.limits.transaction_timeout;
     if !(Duration::from_millis(1)..=most).contains(&timeout) {
         return Err(TransactionError::Refused(TransactionRefusal::InvalidTimeout(format!(
-            "the transaction timeout is {} ms, but must be between 1 and {} ms; change it, or raise limits.transaction_timeout",
+            "the transaction timeout is {} ms, but must be between 1 and {} ms; change it, or raise \
+             limits.transaction_timeout",
             timeout.as_millis(),
             most.as_millis()
         ))));
@@ -183,7 +184,8 @@ pub async fn list(
     Ok((page, next))
 }
 
-/// Returns the partitions for which a transaction has offsets of a group. This node must be the coordinator of the group.
+/// Returns the partitions for which a transaction has offsets of a group. This node must be the coordinator of the
+/// group.
 pub async fn pending_offsets(
     session: &ClientSession,
     group: Name,

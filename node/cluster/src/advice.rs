@@ -38,7 +38,8 @@ pub fn for_access(error: &impl Display) -> Option<&'static str> {
         Some("mount the file system read-write, and start the node again")
     } else if text.contains("Permission denied") {
         Some(
-            "give the user that runs the node read and write access to the data directory and everything in it, and start the node again",
+            "give the user that runs the node read and write access to the data directory and everything in it, and \
+             start the node again",
         )
     } else {
         None

@@ -1,5 +1,5 @@
-//! The data directory: `lock`, `node.key`, `membership`, `store/` (RocksDB), `replicas/`, `key-index/`, `admin.sock` and, if the
-//! journal is enabled, `journal/`. Only one process can use it at a time.
+//! The data directory: `lock`, `node.key`, `membership`, `store/` (RocksDB), `replicas/`, `key-index/`, `admin.sock`
+//! and, if the journal is enabled, `journal/`. Only one process can use it at a time.
 //!
 //! Each of the directories may be a mount point or a symbolic link. Entries with other names are ignored.
 
@@ -58,7 +58,9 @@ pub enum DataDirError {
     },
     /// See [`DataDir::mark_as_copy`].
     #[error(
-        "{path}: was rejected earlier because another process was running as the same node, so its data is out of date; start with an empty data directory and --join, or delete the file {REJECTED_COPY} in it if the other process never took part in the cluster",
+        "{path}: was rejected earlier because another process was running as the same node, so its data is out of \
+         date; start with an empty data directory and --join, or delete the file {REJECTED_COPY} in it if the other \
+         process never took part in the cluster",
         path = path.display()
     )]
     RejectedCopy {
@@ -67,7 +69,8 @@ pub enum DataDirError {
     },
     /// A symbolic link leads nowhere.
     #[error(
-        "{path}: is a symbolic link to {target}, which does not exist; mount its disk, or create that directory if this node is new",
+        "{path}: is a symbolic link to {target}, which does not exist; mount its disk, or create that directory if \
+         this node is new",
         path = path.display(),
         target = target.display()
     )]
@@ -113,7 +116,8 @@ impl DataDir {
         sync_names(path)
     }
 
-    /// Syncs the path to the directory first: without it, a crash would lose everything that was synced in the directory.
+    /// Syncs the path to the directory first: without it, a crash would lose everything that was synced in the
+    /// directory.
     fn open_syncing(path: &Path, sync: &mut dyn FnMut(&Path) -> io::Result<()>) -> Result<Self, DataDirError> {
         let failed = |source| DataDirError::Io { path: path.to_owned(), source };
         let parts = [STORE, REPLICAS, JOURNAL].map(|name| path.join(name));
@@ -213,7 +217,8 @@ fn remedy(error: &io::Error) -> &'static str {
             "a disk was mounted or unmounted, or a directory was moved; check the mounts, and start the node again"
         }
         io::ErrorKind::InvalidData => {
-            "nothing was changed; mount the disks with which this node last ran, or see \"The data directory\" in docs/operations/operating.md"
+            "nothing was changed; mount the disks with which this node last ran, or see \"The data directory\" in \
+             docs/operations/operating.md"
         }
         io::ErrorKind::Unsupported => "use the build that wrote it",
         _ => "the data directory must be a directory that this user can write to",

@@ -170,9 +170,9 @@ impl JoinedNode {
         nodes
     }
 
-    /// Like [`JoinedNode::responsive_nodes`], but gives unresponsive nodes time to respond. A node that has just started
-    /// counts as unresponsive until the next ping and as down until the next poll, and would permanently miss its share
-    /// of a new topic.
+    /// Like [`JoinedNode::responsive_nodes`], but gives unresponsive nodes time to respond. A node that has just
+    /// started counts as unresponsive until the next ping and as down until the next poll, and would permanently miss
+    /// its share of a new topic.
     pub async fn nodes_for_new_partitions(&self) -> Vec<NodeId> {
         #[cfg(feature = "planted-bugs")]
         if quorate_planted_bugs::PlantedBug::PlacementSkipsNewNode.is_planted() {

@@ -34,7 +34,8 @@
 //! * `replicas/`: the tasks that reconcile `registry/` with the metadata and maintain the replicas.
 //! * `leadership/`: elections and leadership transfers for partitions.
 //! * `planner/`: replica placement, reassignments and metadata group membership. Its tasks run on the metadata leader.
-//! * `healing/`: the fitness of this node, and the rebuilding of other nodes' replicas. `disk_watch/` observes the storage for it.
+//! * `healing/`: the fitness of this node, and the rebuilding of other nodes' replicas. `disk_watch/` observes the
+//!   storage for it.
 //! * `recovery.rs`: unsafe recovery of partitions that have lost a majority of their replicas.
 //! * `erasure.rs`: the check that no node has the records that compaction has removed.
 //! * `open_files.rs`: the open file limit of the process.

@@ -32,13 +32,19 @@ const LABEL: &str = "PRIVATE KEY";
 #[derive(Debug, thiserror::Error)]
 pub enum NodeKeyError {
     /// The file is missing.
-    #[error("{path} is missing, and it holds the key that identifies this node to its peers; restore only this file from a backup, or rejoin with an empty data directory and then remove the old ID with `quorate node remove N --dead`, which loses records without another replica", path = .0.display())]
+    #[error("{path} is missing, and it holds the key that identifies this node to its peers; restore only this file \
+         from a backup, or rejoin with an empty data directory and then remove the old ID with `quorate node remove N \
+         --dead`, which loses records without another replica", path = .0.display())]
     Missing(PathBuf),
     /// The file contains a different key than before.
-    #[error("{path} is not the key that identifies this node to its peers; restore only this file from a backup, or rejoin with an empty data directory and then remove the old ID with `quorate node remove N --dead`, which loses records without another replica", path = .0.display())]
+    #[error("{path} is not the key that identifies this node to its peers; restore only this file from a backup, or \
+         rejoin with an empty data directory and then remove the old ID with `quorate node remove N --dead`, which \
+         loses records without another replica", path = .0.display())]
     Another(PathBuf),
     /// The file cannot be used.
-    #[error("{path} cannot be used as the key of this node: {why}; restore only this file from a backup, or rejoin with an empty data directory and then remove the old ID with `quorate node remove N --dead`, which loses records without another replica", path = path.display())]
+    #[error("{path} cannot be used as the key of this node: {why}; restore only this file from a backup, or rejoin \
+         with an empty data directory and then remove the old ID with `quorate node remove N --dead`, which loses \
+         records without another replica", path = path.display())]
     Damaged {
         /// The file.
         path: PathBuf,

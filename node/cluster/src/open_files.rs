@@ -49,8 +49,8 @@ fn needed(config: &NodeConfig, peers: u64, replicas: u64) -> u64 {
     settings + OTHER_FILES + peers * FILES_PER_PEER + replicas
 }
 
-/// Returns the warning for a node whose open file limit may be too low. `postponed` of its replicas could not be opened, and
-/// `waiting` logs cannot create their next segments.
+/// Returns the warning for a node whose open file limit may be too low. `postponed` of its replicas could not be
+/// opened, and `waiting` logs cannot create their next segments.
 fn shortage(limit: u64, needed: u64, replicas: u64, postponed: u64, waiting: u64) -> Option<String> {
     if needed <= limit && postponed + waiting == 0 {
         return None;
@@ -60,7 +60,9 @@ fn shortage(limit: u64, needed: u64, replicas: u64, postponed: u64, waiting: u64
         count => format!("{count} of its replicas are waiting for file descriptors; "),
     };
     Some(format!(
-        "{waiting}its open file limit is {limit}, but its settings and {replicas} replicas may need {needed}; raise the hard limit (LimitNOFILE= in a systemd unit, ulimit -Hn in a shell) and restart the node, or use fewer partitions"
+        "{waiting}its open file limit is {limit}, but its settings and {replicas} replicas may need {needed}; raise \
+         the hard limit (LimitNOFILE= in a systemd unit, ulimit -Hn in a shell) and restart the node, or use fewer \
+         partitions"
     ))
 }
 

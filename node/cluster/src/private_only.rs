@@ -33,7 +33,8 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(5);
 
 static REJECTED: Kind = Kind::new(|times, from| {
-    tracing::warn!(%from, times, "rejected a connection from a public address, because the cluster was formed without authentication: enable it as `quorate security status` shows, or restart the nodes with --open");
+    tracing::warn!(%from, times, "rejected a connection from a public address, because the cluster was formed without \
+         authentication: enable it as `quorate security status` shows, or restart the nodes with --open");
 });
 
 /// Returns true if a cluster that this node forms is restricted to private addresses.

@@ -46,8 +46,8 @@ impl Outlook {
         let mut survivors: Vec<Survey> = found.iter().filter(is_known).cloned().collect();
         survivors.sort_by_key(|survey| (survey.damaged, Reverse(survey.tail), survey.replica));
         let there: BTreeSet<ReplicaId> = survivors.iter().map(|survey| survey.replica).collect();
-        // A damaged replica counts only if all are damaged. Otherwise it leaves elections to the intact ones, and does not vote
-        // for those with shorter logs.
+        // A damaged replica counts only if all are damaged. Otherwise it leaves elections to the intact ones, and does
+        // not vote for those with shorter logs.
         let all_damaged = survivors.iter().all(|survey| survey.damaged);
         let counts = |voter: &ReplicaId| {
             survivors.iter().any(|survey| survey.replica == *voter && (all_damaged || !survey.damaged))
@@ -77,7 +77,8 @@ impl JoinedNode {
             let Some(replica) = self.replicas.running(*id) else { return false };
             let offsets = replica.missing_offsets();
             if !offsets.is_empty() {
-                tracing::warn!(replica = %id, group = %replica.raft().group_id(), ?offsets, "this replica is incomplete: a recovery from it loses the records at these offsets");
+                tracing::warn!(replica = %id, group = %replica.raft().group_id(), ?offsets,
+                    "this replica is incomplete: a recovery from it loses the records at these offsets");
             }
             !offsets.is_empty()
         });
@@ -206,7 +207,8 @@ fn check(
         let missing = holders.iter().filter(|node| !answered.contains(node) && !is_shunned(**node));
         if let Some(heard) = missing.into_iter().find(|node| !response.suspects.contains(node)) {
             return Err(format!(
-                "node {heard} is unreachable from this node, but node {} can reach it, so it is not lost; fix the network, or try again",
+                "node {heard} is unreachable from this node, but node {} can reach it, so it is not lost; fix the \
+                 network, or try again",
                 response.node
             ));
         }

@@ -1,5 +1,5 @@
-//! The state machines of the coordinators: for consumer groups (membership, partition assignment and committed offsets),
-//! and in `transactions/` for transactions.
+//! The state machines of the coordinators: for consumer groups (membership, partition assignment and committed
+//! offsets), and in `transactions/` for transactions.
 //!
 //! Every decision is a pure function of the previously written rows and the current request. The node stores and
 //! replicates the rows, and supplies the time.

@@ -246,7 +246,8 @@ impl CoordinatorState {
         let (mut count, mut bytes) = size(pending);
         if count > limits::OFFSETS_PER_TRANSACTION_MAX || bytes > limits::OFFSET_METADATA_BYTES_PER_GROUP_MAX {
             return Err(TransactionRefusal::LimitReached(format!(
-                "a transaction can commit at most {} offsets and {} bytes of metadata for a group; use smaller transactions",
+                "a transaction can commit at most {} offsets and {} bytes of metadata for a group; use smaller \
+                 transactions",
                 limits::OFFSETS_PER_TRANSACTION_MAX,
                 limits::OFFSET_METADATA_BYTES_PER_GROUP_MAX
             )));
@@ -258,8 +259,8 @@ impl CoordinatorState {
         if fits && others.len() < limits::OPEN_TRANSACTIONS_MAX { Ok(()) } else { Err(TransactionRefusal::Busy) }
     }
 
-    /// Commits or drops the offsets of a transaction, in all groups. `now_event` is the position of its marker among the
-    /// node's [events](Arrival). Returns false if it has none.
+    /// Commits or drops the offsets of a transaction, in all groups. `now_event` is the position of its marker among
+    /// the node's [events](Arrival). Returns false if it has none.
     pub fn mark(&mut self, (number, producer_id): (u64, i64), commit: bool, now_ms: i64, now_event: u64) -> bool {
         let marked: Vec<_> = self.pending.offsets.extract_if(.., |key, _| key.1 == number).collect();
         let was_pending = !marked.is_empty();

@@ -44,8 +44,8 @@ impl CoordinatorState {
         concerned.into_iter().map(begin).collect()
     }
 
-    /// Deletes groups without any use if the coordinator is close to its limit: they have no members, no pending offsets, and no
-    /// committed offset in a topic that exists. Returns their number.
+    /// Deletes groups without any use if the coordinator is close to its limit: they have no members, no pending
+    /// offsets, and no committed offset in a topic that exists. Returns their number.
     pub fn make_room(&mut self, topics: &impl Topics) -> usize {
         if self.groups.len() + SPARE_GROUPS <= limits::GROUPS_PER_COORDINATOR_MAX {
             return 0;

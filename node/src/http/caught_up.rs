@@ -5,7 +5,8 @@
 //! probe, because that is no reason to keep clients away. Neither does a partition that remains leaderless: it has no
 //! majority for the next restart to break.
 //!
-//! Once the probe has passed, the failure of another node does not change it. Kubernetes would take all pods out of service.
+//! Once the probe has passed, the failure of another node does not change it. Kubernetes would take all pods out of
+//! service.
 //!
 //! A node that has lost its disk returns with a new ID and no replicas, so nothing lags. It counts as caught up once
 //! the previous node at its address has been removed from the cluster, or its replicas have been rebuilt
@@ -71,7 +72,8 @@ pub(super) async fn missing(joined: &JoinedNode) -> Option<String> {
     }
 }
 
-/// Describes a node without which the next restart would cost the metadata or a partition its majority, if there is any.
+/// Describes a node without which the next restart would cost the metadata or a partition its majority, if there is
+/// any.
 fn majority_at_risk(joined: &JoinedNode) -> Option<String> {
     let state = joined.metadata.state();
     let missing = Vec::from_iter(state.nodes().map(|row| row.id).filter(|node| !joined.stores_records(*node)));
@@ -85,7 +87,8 @@ fn majority_at_risk(joined: &JoinedNode) -> Option<String> {
     let voters_at_risk = if has_bare_majority(voters.iter().copied(), &missing) { voters } else { Vec::new() };
     let node = at_risk.chain(voters_at_risk).find(|node| missing.contains(node))?;
     Some(format!(
-        "node {node} is down or cannot store records, so stopping another node would cost a majority: repair or remove it first"
+        "node {node} is down or cannot store records, so stopping another node would cost a majority: repair or remove \
+         it first"
     ))
 }
 
@@ -99,7 +102,8 @@ fn has_bare_majority(group: impl ExactSizeIterator<Item = NodeId>, missing: &[No
 fn unreached(joined: &JoinedNode) -> Option<String> {
     let other = joined.unreached_by()?;
     Some(format!(
-        "node {other} has not connected to this node yet; if this lasts, check that it can resolve and reach the advertised peer address"
+        "node {other} has not connected to this node yet; if this lasts, check that it can resolve and reach the \
+         advertised peer address"
     ))
 }
 
@@ -113,7 +117,8 @@ fn predecessor_remains(state: &MetadataState, node: NodeId) -> Option<String> {
         "`quorate cluster tasks` shows the progress".to_owned()
     } else {
         format!(
-            "if its disk is only not mounted, mount it and restart this node; if its data is permanently lost, run `quorate node remove {old} --dead`, after which that data cannot be used"
+            "if its disk is only not mounted, mount it and restart this node; if its data is permanently lost, run \
+             `quorate node remove {old} --dead`, after which that data cannot be used"
         )
     };
     Some(format!("node {old} previously had this address, and its replicas are not rebuilt yet: {next}"))
@@ -126,7 +131,8 @@ fn replaced_remains(joined: &JoinedNode) -> Option<String> {
         state.nodes().map(|row| row.id).filter(|node| joined.startup.is_new() && *node < joined.identity.node);
     let old = older.find(|node| !joined.peer_statuses.is_up(*node) && state.carries(*node))?;
     Some(format!(
-        "this node is new, and node {old} is down with replicas that are not rebuilt yet: start it; if its data is permanently lost, run `quorate node remove {old} --dead`, after which that data cannot be used"
+        "this node is new, and node {old} is down with replicas that are not rebuilt yet: start it; if its data is \
+         permanently lost, run `quorate node remove {old} --dead`, after which that data cannot be used"
     ))
 }
 
@@ -151,8 +157,8 @@ pub(super) fn is_requested(query: Option<&str>) -> bool {
     query.is_some_and(|query| query.split('&').any(asks))
 }
 
-/// Returns true if a replica is behind its leader's recent commit position. For a while after startup, a replica without a
-/// leader also lags. `others` are the known replicas of its partition.
+/// Returns true if a replica is behind its leader's recent commit position. For a while after startup, a replica
+/// without a leader also lags. `others` are the known replicas of its partition.
 fn lags<'a>(replica: &'a ReplicaStatus, others: impl Iterator<Item = &'a ReplicaStatus>, uptime: Duration) -> bool {
     let leaders = others.chain([replica]).filter(|other| other.role == ReplicaRole::Leader);
     let required =

@@ -117,7 +117,8 @@ fn with_header(mut response: Response<Full<Bytes>>, (name, value): (HeaderName, 
     response
 }
 
-/// Repeats the probe for rolling restarts until it passes. Other nodes depend on its result, even if nobody requests it here.
+/// Repeats the probe for rolling restarts until it passes. Other nodes depend on its result, even if nobody requests it
+/// here.
 pub(crate) async fn watch_catch_up(broker: Arc<Broker>) {
     while not_ready(&broker, true).await.is_some() {
         tokio::time::sleep(CATCH_UP_INTERVAL).await;

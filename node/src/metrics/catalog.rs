@@ -7,7 +7,8 @@ use prometheus_client::metrics::MetricType;
 /// The definition of a metric family.
 #[derive(Debug)]
 pub(crate) struct Metric {
-    /// The name without the prefix `quorate_`, and without the suffix: `_total` for a counter, `_seconds` for a histogram.
+    /// The name without the prefix `quorate_`, and without the suffix: `_total` for a counter, `_seconds` for a
+    /// histogram.
     pub(crate) name: &'static str,
     pub(crate) kind: MetricType,
     pub(crate) labels: &'static [&'static str],
@@ -56,7 +57,8 @@ catalog! {
         FITNESS: Gauge "fitness" [fitness]
             "1 for the fitness of this node: fit, recovering, no_archive, slow, partitioned, full, stalled or failed";
         HEALING_ACTIONS: Counter "healing_actions" [action]
-            "Self-healing actions of this node: demote (it became unfit), reopen (one of its replicas), rebuild (a replica of another node) and rejoin (it admitted a damaged node)";
+            "Self-healing actions of this node: demote (it became unfit), reopen (one of its replicas), rebuild (a \
+             replica of another node) and rejoin (it admitted a damaged node)";
         LEADER_COUNT: Gauge "leader_count" []
             "Partitions that this node leads";
         REPLICA_COUNT: Gauge "replica_count" []
@@ -68,7 +70,8 @@ catalog! {
         CLOCK_SHARED: Gauge "clock_shared" []
             "1 if a majority of the nodes agree on the time; otherwise retention by age is paused";
         CLOCK_OFFSET_SECONDS: Gauge "clock_offset_seconds" []
-            "How far this node's clock is ahead of the agreed time; negative if it is behind, absent without an agreed time";
+            "How far this node's clock is ahead of the agreed time; negative if it is behind, absent without an agreed \
+             time";
         CERTIFICATE_DAYS_LEFT: Gauge "certificate_days_left" []
             "Days until this node's TLS certificate for clients expires; absent without a certificate";
         OPEN_TO_EVERYONE: Gauge "open_to_everyone" []
@@ -110,7 +113,8 @@ catalog! {
         APPEND_WINDOW: Gauge "append_window" []
             "The limit on appends in progress, in units of cost: 4 for a batch, and 1 for each 4 KiB";
         OVERLOADED: Gauge "overloaded" [resource]
-            "1 while clients send more than this resource can handle: cpu, disk or peers. `quorate cluster health` names the busiest client";
+            "1 while clients send more than this resource can handle: cpu, disk or peers. `quorate cluster health` \
+             names the busiest client";
         FETCHED_BYTES: Counter "fetched_bytes" []
             "Bytes of record batches sent to clients";
         REFUSALS: Counter "refusals" [code]
@@ -120,15 +124,19 @@ catalog! {
     }
     "Topics and consumer groups" {
         TOPIC_RECORDS: Gauge "topic_records" [topic]
-            "Records in the partitions that this node leads, including the gaps of compaction and transactions; sum over all nodes for the whole topic";
+            "Records in the partitions that this node leads, including the gaps of compaction and transactions; sum \
+             over all nodes for the whole topic";
         TOPIC_BYTES: Gauge "topic_bytes" [topic]
             "Size of the partitions that this node leads, counting one replica each";
         CONSUMER_GROUP_LAG: Gauge "consumer_group_lag" [group, topic, partition]
-            "Retained records from the committed offset, or without one from the first, to the last readable one; reported by the group's coordinator";
+            "Retained records from the committed offset, or without one from the first, to the last readable one; \
+             reported by the group's coordinator";
         CONSUMER_GROUP_MISSED_RECORDS: Gauge "consumer_group_missed_records" []
-            "Records that were deleted after the committed offset of a group, summed over the groups that this node coordinates";
+            "Records that were deleted after the committed offset of a group, summed over the groups that this node \
+             coordinates";
         CONSUMER_GROUP_OFFSETS_BEYOND_END: Gauge "consumer_group_offsets_beyond_end" []
-            "Committed offsets beyond the end of their partition, where the group would skip new records; they have no lag series";
+            "Committed offsets beyond the end of their partition, where the group would skip new records; they have no \
+             lag series";
         SERIES_LEFT_OUT: Gauge "series_left_out" []
             "Topic and group series that are omitted because of the limit on their number";
         CONSUMER_GROUPS: Gauge "consumer_groups" []
@@ -168,7 +176,8 @@ catalog! {
     }
     "Transactions" {
         TRANSACTIONS_COMMITTED: Counter "transactions_committed" []
-            "Transactions that this node has committed as a coordinator; one may count twice if its coordinator changes";
+            "Transactions that this node has committed as a coordinator; one may count twice if its coordinator \
+             changes";
         TRANSACTIONS_ABORTED: Counter "transactions_aborted" []
             "Transactions that this node has aborted as a coordinator, for any reason";
         TRANSACTIONS_TIMED_OUT: Counter "transactions_timed_out" []
@@ -180,11 +189,13 @@ catalog! {
         PARTITION_TRANSACTION_AGE_SECONDS: Gauge "partition_transaction_age_seconds" [topic, partition]
             "Time since the oldest of these transactions wrote its first record to the partition";
         PARTITION_HELD_BACK_RECORDS: Gauge "partition_held_back_records" [topic, partition]
-            "Offsets from the last stable offset to the end of that partition, which readers of committed records cannot read yet";
+            "Offsets from the last stable offset to the end of that partition, which readers of committed records \
+             cannot read yet";
     }
     "Archive" {
         ARCHIVE_LAG_SECONDS: Gauge "archive_lag_seconds" []
-            "Time since the newest whole point had all acknowledged records; only on the metadata leader, while the archive is enabled";
+            "Time since the newest whole point had all acknowledged records; only on the metadata leader, while the \
+             archive is enabled";
         ARCHIVE_BACKLOG_ENTRIES: Gauge "archive_backlog_entries" []
             "Committed log entries that the last round did not upload; only on the metadata leader";
         ARCHIVE_REQUESTS: Counter "archive_requests" [operation]

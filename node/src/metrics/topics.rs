@@ -1,4 +1,5 @@
-//! The metrics with a series per topic or consumer group. Their number is bounded, so that they cannot overload a monitoring system.
+//! The metrics with a series per topic or consumer group. Their number is bounded, so that they cannot overload a
+//! monitoring system.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

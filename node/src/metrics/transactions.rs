@@ -1,4 +1,5 @@
-//! The metrics of transactions: their outcomes at this node's coordinators, and the open ones in the partitions that it leads.
+//! The metrics of transactions: their outcomes at this node's coordinators, and the open ones in the partitions that it
+//! leads.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -11,7 +12,8 @@ use super::{catalog, samples::Samples};
 
 const SERIES_PER_PARTITION: usize = 3;
 
-/// Adds the metrics, and subtracts the series for partitions from `unused`. Returns the number of series that it has left out.
+/// Adds the metrics, and subtracts the series for partitions from `unused`. Returns the number of series that it has
+/// left out.
 pub(super) fn collect(samples: &mut Samples, joined: &JoinedNode, unused: &mut usize) -> usize {
     samples.add(&catalog::TRANSACTIONS_COMMITTED, &[], COUNTERS.transactions_committed.load(Relaxed));
     samples.add(&catalog::TRANSACTIONS_ABORTED, &[], COUNTERS.transactions_aborted.load(Relaxed));

@@ -148,7 +148,8 @@ async fn the_audit_tells_who_did_what_to_those_who_may_read_it() {
     let fields = ["detail", "credential", "address"].map(|field| text(reset, field));
     assert_eq!(fields, ["shop/orders[0]=1", "password", "127.0.0.1"]);
     let guesses = audit.find(["", "login", "user:bob", "refused"]).count();
-    // Each node writes two records per minute: one at the first attempt, and one with the count at the end of the minute.
+    // Each node writes two records per minute: one at the first attempt, and one with the count at the end of the
+    // minute.
     let minutes = started.elapsed().as_secs() as usize / 60 + 1;
     assert!(guesses <= 2 * minutes * closed.addresses.len(), "{guesses} records in {minutes} minutes");
 }

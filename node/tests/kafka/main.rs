@@ -1,5 +1,5 @@
-//! The Kafka protocol on the client port, tested with a client built on the codec. `docs/guides/kafka.md` lists the real
-//! clients.
+//! The Kafka protocol on the client port, tested with a client built on the codec. `docs/guides/kafka.md` lists the
+//! real clients.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

@@ -23,8 +23,8 @@ use crate::{
     server::Server,
 };
 
-/// A node whose second listener is bound to the stream `shop`, with a client at each. Both streams have a topic `orders`: the one of
-/// `shop` has two partitions.
+/// A node whose second listener is bound to the stream `shop`, with a client at each. Both streams have a topic
+/// `orders`: the one of `shop` has two partitions.
 async fn shop() -> (Server, Client, Client) {
     let port = quorate_testing::free_ports(1).unwrap()[0];
     let listen = Address::parse(&format!("127.0.0.1:{port}")).unwrap();

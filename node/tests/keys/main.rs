@@ -1,4 +1,5 @@
-//! How nodes recognize each other: by their keys under mutual TLS, at new addresses, when busy, and beside copies of themselves.
+//! How nodes recognize each other: by their keys under mutual TLS, at new addresses, when busy, and beside copies of
+//! themselves.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

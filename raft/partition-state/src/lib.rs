@@ -1,7 +1,8 @@
-//! The replicated state of a partition: offsets, producers, idempotency keys, transactions, compaction and archived chunks.
+//! The replicated state of a partition: offsets, producers, idempotency keys, transactions, compaction and archived
+//! chunks.
 //!
-//! *Architecture invariant:* this state is a pure function of the log prefix. The crate is `no_std`, so it cannot name files,
-//! sockets, clocks, threads or the environment. `quorate-raft` passes it the entries.
+//! *Architecture invariant:* this state is a pure function of the log prefix. The crate is `no_std`, so it cannot name
+//! files, sockets, clocks, threads or the environment. `quorate-raft` passes it the entries.
 
 #![cfg_attr(not(test), no_std)]
 
@@ -25,8 +26,8 @@ pub use producers::{ProducerEntry, ProducerTable, Written};
 pub use state::{Append, Outcome, PartitionState, Undo};
 pub use tracker::Tracker;
 
-/// The only part of `std` in use: clients choose producer IDs, so their hashes must be keyed. No outcome may depend on the
-/// iteration order.
+/// The only part of `std` in use: clients choose producer IDs, so their hashes must be keyed. No outcome may depend on
+/// the iteration order.
 mod hash_tables {
     extern crate std;
 

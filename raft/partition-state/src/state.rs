@@ -30,7 +30,8 @@ pub struct Append<'a> {
     /// The kind of its frame, which determines how retries are distinguished from new batches. Kafka clients also
     /// expect to continue after they have expired, and to always get a slot.
     pub kind: FrameKind,
-    /// The end offset that the append is conditional on. For a transactional batch or a marker, the transaction's number.
+    /// The end offset that the append is conditional on. For a transactional batch or a marker, the transaction's
+    /// number.
     pub expected_end_offset: Option<u64>,
     /// The leader's clock when it proposed the entry, milliseconds since 1970. It is remembered but decides nothing.
     pub leader_time_ms: i64,

@@ -35,7 +35,8 @@ struct Unapplied {
     chain: Option<Arc<Chain>>,
 }
 
-/// Decides the outcome of each entry at its append, and keeps outcome and undo record until the entry is applied or truncated.
+/// Decides the outcome of each entry at its append, and keeps outcome and undo record until the entry is applied or
+/// truncated.
 ///
 /// Invariant: `unapplied` is dense in log index and ends with the log.
 #[derive(Debug, Default)]
@@ -157,7 +158,8 @@ impl Tracker {
         self.release_if_idle();
     }
 
-    /// The state before the entry at this log index. That entry must not be applied yet; it may be the next one to come.
+    /// The state before the entry at this log index. That entry must not be applied yet; it may be the next one to
+    /// come.
     pub fn state_before(&self, index: u64) -> PartitionState {
         let applied = self.unapplied.front().is_some_and(|first| first.index > index);
         assert!(!applied, "an applied entry cannot be undone");

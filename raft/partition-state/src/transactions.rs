@@ -110,7 +110,8 @@ impl Transactions {
         next
     }
 
-    /// Returns the state after an `Aborts` entry, or `None` unless it lists the oldest transactions that are in no page.
+    /// Returns the state after an `Aborts` entry, or `None` unless it lists the oldest transactions that are in no
+    /// page.
     pub(crate) fn with_page(&self, index: u64, listed: &[Aborted]) -> Option<Self> {
         let rest = self.aborted.strip_prefix(listed)?;
         let offsets = listed.iter().map(|aborted| aborted.offsets.start).min()?..listed.last()?.offsets.end;

@@ -1,8 +1,10 @@
-//! Takes over the build script of `librocksdb-sys`, which needs libclang, compiles slowly, and omits `F_FULLFSYNC` on macOS.
+//! Takes over the build script of `librocksdb-sys`, which needs libclang, compiles slowly, and omits `F_FULLFSYNC` on
+//! macOS.
 //!
-//! Cargo cannot replace a build script portably, but it can replace the script's dependencies. That script first calls bindgen, so the
-//! workspace patches this crate in under that name. It writes the checked-in bindings, builds the library, and ends the script.
-//! An application that depends on Quorate from another workspace gets the original script.
+//! Cargo cannot replace a build script portably, but it can replace the script's dependencies. That script first calls
+//! bindgen, so the workspace patches this crate in under that name. It writes the checked-in bindings, builds the
+//! library, and ends the script. An application that depends on Quorate from another workspace gets the original
+//! script.
 
 mod library;
 

@@ -1,7 +1,7 @@
 //! Compiles RocksDB, in the directory of `librocksdb-sys`.
 //!
-//! That crate compiles 340 files one by one, and each of them parses the same headers. Here they are joined into a few large files,
-//! as RocksDB's own `make unity` does, which takes a tenth of the CPU time.
+//! That crate compiles 340 files one by one, and each of them parses the same headers. Here they are joined into a few
+//! large files, as RocksDB's own `make unity` does, which takes a tenth of the CPU time.
 
 use std::{
     env,
@@ -27,7 +27,8 @@ const CGROUP_MEMORY_LIMITS: [&str; 2] = ["/sys/fs/cgroup/memory.max", "/sys/fs/c
 
 /// Returns the path of the library. All builds in a target directory with the same compiler and flags share it.
 pub(crate) fn build(version: &str, is_macos: bool) -> Result<PathBuf, Error> {
-    // With -O1 a small row is written in 3.5 us, with -O2 in 3.1 us at almost twice the build time. No append waits for RocksDB.
+    // With -O1 a small row is written in 3.5 us, with -O2 in 3.1 us at almost twice the build time. No append waits for
+    // RocksDB.
     let level = u32::from(env::var("OPT_LEVEL")? != "0");
     let mut settings = cc::Build::new();
     settings.cpp(true).opt_level(level).debug(false).warnings(false).inherit_rustflags(false);
@@ -91,8 +92,8 @@ pub(crate) fn build(version: &str, is_macos: bool) -> Result<PathBuf, Error> {
     Ok(library)
 }
 
-/// Fewer parts take less CPU time but more memory: 2.6 GB for a half, 1.5 GB for an eighth. The optimized library always has eight,
-/// so that it is the same on every machine.
+/// Fewer parts take less CPU time but more memory: 2.6 GB for a half, 1.5 GB for an eighth. The optimized library
+/// always has eight, so that it is the same on every machine.
 fn parts_and_jobs(level: u32) -> (u64, usize) {
     let cores = env::var("NUM_JOBS").ok().and_then(|jobs| jobs.parse().ok()).unwrap_or(1_usize);
     let number = |path: &str, label: &str| {

@@ -97,8 +97,8 @@ impl MetadataReplica {
         Ok(Self { life, machine, clock, environment, record })
     }
 
-    /// Starts a stopped replica again from its log, whatever stopped it; returns whether it did. One call at a time. The
-    /// metadata can be read meanwhile.
+    /// Starts a stopped replica again from its log, whatever stopped it; returns whether it did. One call at a time.
+    /// The metadata can be read meanwhile.
     ///
     /// # Errors
     /// See [`ReplicaOpenError`]; it may be tried again.

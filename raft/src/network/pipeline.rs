@@ -67,7 +67,8 @@ pub(super) struct LaneSelector {
 }
 
 impl LaneSelector {
-    /// Logs an error if the peer has lost entries it had acknowledged. openraft sends them again: see `allow_log_reversion`.
+    /// Logs an error if the peer has lost entries it had acknowledged. openraft sends them again: see
+    /// `allow_log_reversion`.
     fn note(&self, answer: &AppendResult<TypeConfig>) {
         match answer {
             Ok(matched) => {
@@ -313,8 +314,9 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<S> {
     /// responses stops accepting requests.
     async fn send(&mut self, request: &AppendEntriesRequest<TypeConfig>) -> Result<(), Rpc> {
         let (parts, bytes) = codec::encode_append(request);
-        // The wait for the rate limit must not be part of the log read: openraft holds back a purge, and all commands behind it,
-        // until the reads of a closed session have ended. Probes do not wait, because commits may depend on them.
+        // The wait for the rate limit must not be part of the log read: openraft holds back a purge, and all commands
+        // behind it, until the reads of a closed session have ended. Probes do not wait, because commits may depend on
+        // them.
         match request.entries.len() {
             _ if self.lane != Lane::Bulk || self.in_memory > 0 => {}
             0 => {}

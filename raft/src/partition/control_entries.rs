@@ -1,4 +1,5 @@
-//! Proposals of the entries that the leader writes itself: trims, expiries, markers, and steps of compaction and the archive.
+//! Proposals of the entries that the leader writes itself: trims, expiries, markers, and steps of compaction and the
+//! archive.
 
 use quorate_log_engine::FrameKind;
 use quorate_partition_state::Outcome;

@@ -190,7 +190,8 @@ impl PartitionMachine {
         self.forgotten.lock().note(idle, self.clock.instant());
     }
 
-    /// Counts all entries up to this log index as committed and applied, since a snapshot ends there. The log keeps them.
+    /// Counts all entries up to this log index as committed and applied, since a snapshot ends there. The log keeps
+    /// them.
     pub(crate) fn skip_through(&self, index: u64, at: &PartitionState) {
         self.tracker().skip_through(index);
         self.committed.send_replace(Committed::before(index + 1, at));

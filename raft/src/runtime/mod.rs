@@ -86,8 +86,8 @@ impl AsyncRuntime for Runtime {
     }
 }
 
-/// Changes the value of one of Tokio's watch channels, and skips its eight lists of waiters if it has no receiver. A later
-/// receiver must look at the value before it waits.
+/// Changes the value of one of Tokio's watch channels, and skips its eight lists of waiters if it has no receiver. A
+/// later receiver must look at the value before it waits.
 pub(crate) fn modify_quietly<T>(sender: &tokio::sync::watch::Sender<T>, modify: impl FnOnce(&mut T)) {
     sender.send_if_modified(|value| {
         modify(value);

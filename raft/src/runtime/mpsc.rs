@@ -54,7 +54,8 @@ impl<T> State<T> {
         let message = self.messages.pop_front()?;
         let unblocked = self.offer_slot();
         if self.messages.is_empty() {
-            // A node has thousands of idle queues. The next queue that needs slots gets these, which are in the CPU cache.
+            // A node has thousands of idle queues. The next queue that needs slots gets these, which are in the CPU
+            // cache.
             self.messages = VecDeque::new();
         }
         Some((message, unblocked))

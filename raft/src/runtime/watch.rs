@@ -27,7 +27,8 @@ pub(crate) struct Watches;
 /// The lock of `state` may be taken while that of `value` is held, never the other way round.
 #[repr(C)]
 struct Watched<T> {
-    /// Grows by [`CHANGE`] with each change, and by 1 when the last sender is dropped. Written only while `state` is locked.
+    /// Grows by [`CHANGE`] with each change, and by 1 when the last sender is dropped. Written only while `state` is
+    /// locked.
     version: AtomicU64,
     state: Mutex<State<T>>,
     value: RwLock<T>,
@@ -104,8 +105,8 @@ pub(crate) struct Receiver<T> {
     watched: Arc<Watched<T>>,
     /// The version seen last.
     seen: u64,
-    /// The place among the waiters. It outlives a cancelled wait: openraft waits for several channels at once in a loop, and
-    /// would otherwise leave and enter each list for each entry.
+    /// The place among the waiters. It outlives a cancelled wait: openraft waits for several channels at once in a
+    /// loop, and would otherwise leave and enter each list for each entry.
     ticket: Option<u64>,
     /// The waker at that place, which stays there for as long as the channel has this version.
     registered: Option<(u64, Waker)>,
@@ -185,7 +186,8 @@ impl<T> Drop for Sender<T> {
 impl<T: OptionalSend + OptionalSync> WatchReceiver<Watches, T> for Receiver<T> {
     fn changed(&mut self) -> impl Future<Output = Result<(), RecvError>> + Send {
         poll_fn(|context| {
-            // Most polls find nothing new. Without a lock, the CPU loads the cold versions of a task's channels in parallel.
+            // Most polls find nothing new. Without a lock, the CPU loads the cold versions of a task's channels in
+            // parallel.
             let mut version = self.watched.version.load(Acquire);
             if version == self.seen {
                 let waker = context.waker();

@@ -16,8 +16,8 @@ impl KvError {
         Shortage::from_message(&self.0)
     }
 
-    /// Returns the cause. RocksDB reports it only as text, and also speaks of corruption if files are missing, unreadable or of a
-    /// newer format.
+    /// Returns the cause. RocksDB reports it only as text, and also speaks of corruption if files are missing,
+    /// unreadable or of a newer format.
     #[must_use]
     pub fn kind(&self) -> FailureKind {
         let doubts = ["IO error", "No such file", "Permission denied", "nsupported", "nknown"];

@@ -109,7 +109,8 @@ async fn a_forgotten_client_goes_on_and_its_first_batch_does_not_come_twice() {
     assert_eq!(write(3).await, Err(Outcome::OutOfOrderSequence { expected: 2 }));
 
     clock.advance(DELIVERY_TIMEOUT_MAX + Duration::from_secs(60));
-    // The clock of the test agrees with no other, so producers are forgotten only to make room. Forget this one by name.
+    // The clock of the test agrees with no other, so producers are forgotten only to make room. Forget this one by
+    // name.
     cluster.partition(leader).release_producer(7, 0, 2).await.unwrap();
     for producer in 1_000..1_255 {
         cluster.append(leader, producer, 0, 1, None).await.finish().await.unwrap();

@@ -184,7 +184,8 @@ async fn a_claim_is_held_until_the_leaders_own_disk_has_the_batch() {
         eventually("budget", async || (budget.available_permits() == permits).then_some(())).await;
     };
     free(10).await;
-    // While the leader's disk hangs, the followers have the batches and they are acknowledged. Their claims are still held.
+    // While the leader's disk hangs, the followers have the batches and they are acknowledged. Their claims are still
+    // held.
     cluster.disk(leader).close_syncs();
     append(1).await;
     append(2).await;

@@ -56,7 +56,8 @@ fn damage(cluster: &TestCluster, id: NodeId) -> PathBuf {
     oldest
 }
 
-/// The entries that Raft reads at its start are gone. So the replica cannot run, is not repaired, and has to be replaced.
+/// The entries that Raft reads at its start are gone. So the replica cannot run, is not repaired, and has to be
+/// replaced.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_log_that_is_cut_off_where_raft_begins_to_read_is_in_doubt() {
     let (mut cluster, cut) = filled().await;
@@ -99,7 +100,8 @@ async fn a_damaged_follower_votes_and_appends_and_is_never_elected() {
     assert!(matches!(read(2).await, Err(FetchError::Log(_))), "what is damaged");
     assert!(read(3).await.is_ok_and(|batches| batches > 0), "what is behind it");
 
-    // Without the damage, it would stand first whenever a leader is lost. With only two nodes up, both must vote and append.
+    // Without the damage, it would stand first whenever a leader is lost. With only two nodes up, both must vote and
+    // append.
     let mut leader = led_by_others(&cluster, damaged).await;
     for round in 3..5 {
         cluster.crash(leader);

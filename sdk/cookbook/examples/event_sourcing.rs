@@ -1,4 +1,5 @@
-//! Two tellers withdraw from one account at the same time without overdrawing it, and a projection adds up all accounts.
+//! Two tellers withdraw from one account at the same time without overdrawing it, and a projection adds up all
+//! accounts.
 
 use std::time::Duration;
 

@@ -1,8 +1,10 @@
-//! Erasing one person from an event store that must never change: their events are encrypted, and their key is destroyed.
+//! Erasing one person from an event store that must never change: their events are encrypted, and their key is
+//! destroyed.
 //!
-//! The events stay in a protected topic, which may be tiered. The encryption keys are in a compacted topic, from which a value can be
-//! deleted for good. A backup keeps a destroyed key until its points expire, so repeat the erasure after a restore. Record keys and
-//! timestamps stay readable: identify a person by a random ID, not by a name. Projections must delete their own copies.
+//! The events stay in a protected topic, which may be tiered. The encryption keys are in a compacted topic, from which
+//! a value can be deleted for good. A backup keeps a destroyed key until its points expire, so repeat the erasure after
+//! a restore. Record keys and timestamps stay readable: identify a person by a random ID, not by a name. Projections
+//! must delete their own copies.
 
 use std::time::Duration;
 

@@ -13,7 +13,8 @@
 //! | feature flags: a table of a compacted topic, read from memory | [`feature_flags`] | `… --example feature_flags` |
 //! | a test under seeded faults, which finds the bug of a naive consumer | [`balances`] | `… --example balances` |
 //!
-//! The last example is a simulation. The others use the cluster in `QUORATE_SERVER`, or start an in-process cluster if it is not set.
+//! The last example is a simulation. The others use the cluster in `QUORATE_SERVER`, or start an in-process cluster if
+//! it is not set.
 
 pub mod audit_trail;
 pub mod balances;

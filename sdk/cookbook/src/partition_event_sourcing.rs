@@ -2,7 +2,8 @@
 //!
 //! A writer reads all events of the partition and decides. It appends the resulting event only if the partition's end
 //! offset has not changed. Of two concurrent writers, one succeeds; the other reads the new event and decides again.
-//! If accounts are independent, prefer [`event_sourcing`](crate::event_sourcing), which reads only one account's events.
+//! If accounts are independent, prefer [`event_sourcing`](crate::event_sourcing), which reads only one account's
+//! events.
 
 use std::{
     collections::BTreeMap,

@@ -13,8 +13,8 @@ pub const COMPACTION_SINCE: u16 = 13;
 pub struct SparseFetchResponse {
     /// The batches.
     pub response: FetchResponse,
-    /// Present if the fetch began in the compacted part of the partition, or has left out transaction markers or aborted
-    /// records. Otherwise the batches have no gaps.
+    /// Present if the fetch began in the compacted part of the partition, or has left out transaction markers or
+    /// aborted records. Otherwise the batches have no gaps.
     pub compacted: Option<CompactedRange>,
 }
 
@@ -104,7 +104,8 @@ pub struct ErasureRequest {
 /// The progress of a requested pass, up to the deletion of the old files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErasureInfo {
-    /// The state of compaction. Once the pass is complete, its `failure` is the reason why a node cannot delete its old files.
+    /// The state of compaction. Once the pass is complete, its `failure` is the reason why a node cannot delete its old
+    /// files.
     pub compaction: CompactionInfo,
     /// True if the pass is complete.
     pub is_compacted: bool,

@@ -23,7 +23,8 @@ pub struct Condition {
 /// The maximum number of topics that the message of a failed restore names.
 const NAMED_MAX: usize = 8;
 
-/// A condition has no field for a topic, so those of restores name it in their messages. Releases write and parse this text, too.
+/// A condition has no field for a topic, so those of restores name it in their messages. Releases write and parse this
+/// text, too.
 #[doc(hidden)]
 impl Condition {
     /// Returns the message of the kind `restore_failed`.

@@ -20,8 +20,8 @@ const HEAD_START_MAX: Duration = Duration::from_millis(250);
 /// parallel attempts.
 const HEAD_START_MIN: Duration = Duration::from_millis(10);
 
-/// Connects to the first address of a host that responds. `limit` includes name resolution. If that is slow or fails, the addresses
-/// of the last successful lookup are used.
+/// Connects to the first address of a host that responds. `limit` includes name resolution. If that is slow or fails,
+/// the addresses of the last successful lookup are used.
 ///
 /// # Errors
 /// Fails if the name cannot be resolved, all addresses refuse the connection, or the timeout expires.

@@ -50,8 +50,8 @@ pub enum ErrorCode {
     UnknownProducer,
     /// The partition's producer table is full, and every producer in it has written within the last 30 minutes.
     TooManyProducers,
-    /// The condition of an append does not hold: the partition's end offset, or the offset of a key's last record, is not the
-    /// expected one.
+    /// The condition of an append does not hold: the partition's end offset, or the offset of a key's last record, is
+    /// not the expected one.
     EndOffsetMismatch,
     /// The offset is outside the partition's range.
     OffsetOutOfRange,

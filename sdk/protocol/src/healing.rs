@@ -36,7 +36,8 @@ pub struct HealingStatus {
 pub struct NodeHealing {
     /// The node.
     pub node: NodeId,
-    /// `fit`, `recovering`, `no_archive`, `slow`, `partitioned`, `full`, `stalled`, `failed` or `down`. Later builds may add values.
+    /// `fit`, `recovering`, `no_archive`, `slow`, `partitioned`, `full`, `stalled`, `failed` or `down`. Later builds
+    /// may add values.
     pub fitness: String,
     /// The evidence for it.
     pub cause: String,

@@ -34,8 +34,8 @@ impl KeyRequest {
     pub const POLL_WAIT: Duration = Duration::from_nanos(1);
 }
 
-/// Records of one key. They end before its first record in an open transaction. If committed records of the key follow that, a
-/// request without `max_wait` gets an incomplete response, or waits for the transaction until its deadline.
+/// Records of one key. They end before its first record in an open transaction. If committed records of the key follow
+/// that, a request without `max_wait` gets an incomplete response, or waits for the transaction until its deadline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyResponse {
     /// Concatenated batches that contain nothing else. There may be none although the response is not complete.

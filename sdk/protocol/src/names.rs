@@ -1,7 +1,8 @@
 //! Name resolution for resolvers that are slow, down or out of date, and for names that stand for several servers.
 //!
-//! Each connection starts a lookup, but waits for it only briefly if the name has been resolved before. A lookup outlives its callers,
-//! so a late result serves their next attempt. Old addresses are safe to use, because each connection to a node verifies it.
+//! Each connection starts a lookup, but waits for it only briefly if the name has been resolved before. A lookup
+//! outlives its callers, so a late result serves their next attempt. Old addresses are safe to use, because each
+//! connection to a node verifies it.
 
 use std::{
     collections::BTreeMap,
@@ -132,8 +133,8 @@ impl Name {
     }
 }
 
-/// Returns the IP addresses of a host, in the order in which to try them. While the resolver is slow or down, they are the last ones
-/// that it has returned.
+/// Returns the IP addresses of a host, in the order in which to try them. While the resolver is slow or down, they are
+/// the last ones that it has returned.
 ///
 /// # Errors
 /// If none are known, and the lookup fails or does not finish within `limit`. It then continues in the background.
@@ -145,8 +146,8 @@ pub async fn resolve(address: &Address, limit: Duration) -> io::Result<Vec<Socke
     }
 }
 
-/// Waits until a lookup of a host has succeeded at or after `since`, so that a slow one does not use up the timeout of a connection.
-/// A new client must not use older addresses: they may be those of the cluster that its own has replaced.
+/// Waits until a lookup of a host has succeeded at or after `since`, so that a slow one does not use up the timeout of
+/// a connection. A new client must not use older addresses: they may be those of the cluster that its own has replaced.
 ///
 /// # Errors
 /// If the lookup fails, or does not finish within `limit`.
@@ -163,8 +164,8 @@ fn lookup_of(address: &Address) -> impl FnOnce() -> io::Result<Vec<SocketAddr>> 
     move || Ok((address.host(), address.port()).to_socket_addrs()?.collect())
 }
 
-/// An attempt to reach one server by a name that may stand for several. Unless it [succeeds](Self::succeed), the next connection tries
-/// the other addresses first: this one may have reached the wrong server, or one that hangs.
+/// An attempt to reach one server by a name that may stand for several. Unless it [succeeds](Self::succeed), the next
+/// connection tries the other addresses first: this one may have reached the wrong server, or one that hangs.
 #[derive(Debug)]
 #[must_use]
 pub struct ConnectAttempt(Option<Arc<Name>>);

@@ -16,7 +16,8 @@ pub const RESTORE_PLANS_SINCE: u16 = 17;
 pub struct RestoreRequest {
     /// The topic and the time.
     pub topic: RestoreTopicRequest,
-    /// True if consumer groups get the offsets that they had in the topic, before it can be read. They must have no members.
+    /// True if consumer groups get the offsets that they had in the topic, before it can be read. They must have no
+    /// members.
     pub with_groups: bool,
     /// True if nothing is changed.
     pub is_dry_run: bool,

@@ -218,9 +218,10 @@ service! {
             let TopicOptionsRequest { .. } = request;
             Ok(TopicOptions::default())
         }
-        /// Since version 13: like `fetch`, which fails at the first gap that compaction has left, but reads across gaps.
-        /// Since version 14, it leaves out aborted records and stops at the last stable offset, which it reports as the
-        /// high watermark. So does `fetch_any`. For older clients, all fetches fail at the first transactional batch.
+        /// Since version 13: like `fetch`, which fails at the first gap that compaction has left, but reads across
+        /// gaps. Since version 14, it leaves out aborted records and stops at the last stable offset, which it reports
+        /// as the high watermark. So does `fetch_any`. For older clients, all fetches fail at the first transactional
+        /// batch.
         fn fetch_sparse(api, context, request: FetchRequest) -> SparseFetchResponse {
             Ok(SparseFetchResponse { response: api.fetch(context, request).await?, compacted: None })
         }
@@ -235,8 +236,8 @@ service! {
             let CompactionRequest { .. } = request;
             Err(no_compaction())
         }
-        /// Since version 13: asks the leader whether a requested pass is complete, and which nodes still have files with
-        /// the records that it has removed.
+        /// Since version 13: asks the leader whether a requested pass is complete, and which nodes still have files
+        /// with the records that it has removed.
         fn erasure(_api, _context, request: ErasureRequest) -> ErasureInfo {
             let ErasureRequest { .. } = request;
             Err(no_compaction())
@@ -250,8 +251,8 @@ service! {
             drop(request);
             Err(no_transactions())
         }
-        /// Since version 14: like `produce`, in the transaction of the batch's producer. It cannot be conditional. After
-        /// `ProducerFenced`, the transaction is aborted.
+        /// Since version 14: like `produce`, in the transaction of the batch's producer. It cannot be conditional.
+        /// After `ProducerFenced`, the transaction is aborted.
         fn produce_in_transaction(_api, _context, request: InTransaction<ProduceRequest>) -> ProduceResponse {
             drop(request);
             Err(no_transactions())
@@ -312,7 +313,8 @@ service! {
             drop(request);
             Err(no_archive())
         }
-        /// Since version 17: the times to which the cluster and its deleted topics can be restored, or the topics of one name.
+        /// Since version 17: the times to which the cluster and its deleted topics can be restored, or the topics of
+        /// one name.
         fn restore_periods(_api, _context, topic: Option<TopicName>) -> Vec<RestorePeriod> {
             drop(topic);
             Err(no_archive())
@@ -327,22 +329,26 @@ service! {
             _ = request;
             Ok(Timeline::default())
         }
-        /// Since version 17: waits for a point that can restore a topic. False if it needs one, and there is none in time.
+        /// Since version 17: waits for a point that can restore a topic. False if it needs one, and there is none in
+        /// time.
         fn back_up_topic(_api, _context, topic: TopicId) -> bool {
             _ = topic;
             Err(no_archive())
         }
-        /// Since version 17: the offsets after the last committed record. Partitions for which they are unknown are omitted.
+        /// Since version 17: the offsets after the last committed record. Partitions for which they are unknown are
+        /// omitted.
         fn record_ends(_api, _context, partitions: Vec<PartitionId>) -> Vec<(PartitionId, std::ops::Range<u64>)> {
             drop(partitions);
             Ok(Vec::new())
         }
-        /// Since version 17: the transactions that have no outcome in the log of this node's replica. It needs no leader.
+        /// Since version 17: the transactions that have no outcome in the log of this node's replica. It needs no
+        /// leader.
         fn replica_transactions(_api, _context, partition: PartitionId) -> Vec<crate::OpenTransaction> {
             _ = partition;
             Ok(Vec::new())
         }
-        /// Since version 17: like `produce_if`, for a batch that was never sent before. A conflict then needs no read of the log.
+        /// Since version 17: like `produce_if`, for a batch that was never sent before. A conflict then needs no read
+        /// of the log.
         fn produce_if_first_attempt(api, context, request: ConditionalProduce) -> ProduceResponse {
             api.produce_if(context, request).await
         }
@@ -355,8 +361,8 @@ service! {
         fn identity(api, context) -> crate::NodeIdentity {
             api.cluster_info(context).await.map(Into::into)
         }
-        /// Since version 18: the times at which a leader received records, in milliseconds since the Unix epoch. `None` for a
-        /// record that no longer exists.
+        /// Since version 18: the times at which a leader received records, in milliseconds since the Unix epoch. `None`
+        /// for a record that no longer exists.
         fn arrival_times(_api, _context, request: crate::ArrivalTimesRequest) -> Vec<Option<i64>> {
             drop(request);
             Err(ApiError::new(ErrorCode::NotUpgraded, "this node does not report arrival times"))

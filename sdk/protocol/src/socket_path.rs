@@ -24,8 +24,8 @@ pub struct SocketPath {
 }
 
 impl SocketPath {
-    /// Shortens a path that is too long, by referring to its open directory on Linux, and to a link in `/tmp` elsewhere.
-    /// Other paths stay as they are.
+    /// Shortens a path that is too long, by referring to its open directory on Linux, and to a link in `/tmp`
+    /// elsewhere. Other paths stay as they are.
     ///
     /// # Errors
     /// Fails if that directory cannot be opened, or the link cannot be created.

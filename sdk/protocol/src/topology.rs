@@ -212,7 +212,8 @@ pub struct ReplicaInfo {
     /// replicas.
     pub log_bytes: u64,
     /// For [`ReplicaRole::Failed`], the cause of the failure. For other roles, the corrupt part of its log, if any.
-    /// Such a replica keeps running, but leaves leadership to intact ones, and serves no reads across the corrupt range.
+    /// Such a replica keeps running, but leaves leadership to intact ones, and serves no reads across the corrupt
+    /// range.
     pub detail: Option<String>,
 }
 

@@ -1,8 +1,8 @@
 //! Transactions: requests to their coordinators, and the appends and offset commits that belong to one.
 //!
-//! Each transactional id belongs to one partition of [`TopicName::transactions`](quorate_cluster_config::TopicName), whose
-//! leader is its coordinator. The protocol follows KIP-890: a transaction begins with its first append or offset commit,
-//! and each end of a transaction gives the producer a new epoch, in which its sequences begin at 0.
+//! Each transactional id belongs to one partition of [`TopicName::transactions`](quorate_cluster_config::TopicName),
+//! whose leader is its coordinator. The protocol follows KIP-890: a transaction begins with its first append or offset
+//! commit, and each end of a transaction gives the producer a new epoch, in which its sequences begin at 0.
 
 use std::{fmt, time::Duration};
 

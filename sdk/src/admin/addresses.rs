@@ -1,4 +1,5 @@
-//! Checks where the advertised addresses lead. Only a client can: from its network, they may lead elsewhere than from a node.
+//! Checks where the advertised addresses lead. Only a client can: from its network, they may lead elsewhere than from a
+//! node.
 
 use std::time::{Duration, Instant};
 
@@ -7,14 +8,17 @@ use quorate_protocol::{ClusterInfo, Condition, NodeInfo, NodeState};
 
 use crate::client::Client;
 
-/// The timeout of the check. A distant node needs six round trips, but a firewall may drop the connections of an operator's machine.
+/// The timeout of the check. A distant node needs six round trips, but a firewall may drop the connections of an
+/// operator's machine.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Client {
-    /// Connects to each node that is up in `cluster`, and returns a condition for each whose advertised address does not lead to it.
+    /// Connects to each node that is up in `cluster`, and returns a condition for each whose advertised address does
+    /// not lead to it.
     ///
-    /// The kind `wrong_address` means that it leads to another node of the cluster, and is unhealthy. The kind `unreachable_address`
-    /// is only a notice, because other clients may reach the node. Nodes report [shared addresses](Self::conditions) themselves.
+    /// The kind `wrong_address` means that it leads to another node of the cluster, and is unhealthy. The kind
+    /// `unreachable_address` is only a notice, because other clients may reach the node. Nodes report [shared
+    /// addresses](Self::conditions) themselves.
     pub async fn address_conditions(&self, cluster: &ClusterInfo) -> Vec<Condition> {
         let deadline = Instant::now() + CHECK_TIMEOUT.min(self.timeout());
         let up = || cluster.nodes.iter().filter(|node| node.state == NodeState::Up);
@@ -30,7 +34,8 @@ impl Client {
             Ok(found) => {
                 let other = found.filter(|found| *found != node.id)?;
                 let message = format!(
-                    "its advertised address {address} leads to node {other}, so clients cannot reach it; correct its --advertise, and restart it"
+                    "its advertised address {address} leads to node {other}, so clients cannot reach it; correct its \
+                     --advertise, and restart it"
                 );
                 ("wrong_address", true, message)
             }

@@ -30,8 +30,8 @@ impl Client {
     }
 
     /// Like [`create_topic`](Self::create_topic), and sets options in the same step. An option that stands for a field
-    /// of `config`, such as `retention.ms`, takes precedence. A topic that is protected, tiered, or indexed without compaction loses
-    /// the default retention limits; to give it exactly 7 days or 10 GiB, set them as options.
+    /// of `config`, such as `retention.ms`, takes precedence. A topic that is protected, tiered, or indexed without
+    /// compaction loses the default retention limits; to give it exactly 7 days or 10 GiB, set them as options.
     ///
     /// # Errors
     /// Also [`Error::Refused`] with [`ErrorCode::InvalidRequest`] if an option is rejected, or a node runs a build that

@@ -126,8 +126,8 @@ impl Consumer {
         self.engine.unreadable()
     }
 
-    /// Skips and returns the records that cannot be decoded, if the last poll failed because of them. All records before
-    /// them have been returned. After any other result, it does nothing and returns `None`.
+    /// Skips and returns the records that cannot be decoded, if the last poll failed because of them. All records
+    /// before them have been returned. After any other result, it does nothing and returns `None`.
     pub fn skip_unreadable(&mut self) -> Option<Unreadable> {
         self.engine.skip_unreadable()
     }

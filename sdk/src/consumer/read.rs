@@ -42,15 +42,15 @@ pub struct ReadBatches {
 
 impl Client {
     /// Reads records from a partition starting at `offset`: about `bytes` bytes, but at least one batch. Never waits
-    /// for new records, and of transactions reads only committed ones. For a stream of records, a [`consumer`](Self::consumer)
-    /// is faster and can wait.
+    /// for new records, and of transactions reads only committed ones. For a stream of records, a
+    /// [`consumer`](Self::consumer) is faster and can wait.
     ///
     /// # Errors
     /// [`Error::OffsetOutOfRange`] if the record was deleted or the partition ends before the offset;
     /// [`Error::InvalidArgument`] if `bytes` is not between 1 and `FETCH_BYTES_MAX`; [`Error::Refused`] with
     /// [`ErrorCode::UnknownPartition`]; [`Error::TimedOut`] if the partition has no leader before the timeout.
-    /// For [`Unreadable`](crate::Unreadable) records, the message gives the offset at which to continue. To obtain it as a
-    /// number, pass the result of [`read_raw`](Self::read_raw) to a [`RecordReader`](crate::RecordReader).
+    /// For [`Unreadable`](crate::Unreadable) records, the message gives the offset at which to continue. To obtain it
+    /// as a number, pass the result of [`read_raw`](Self::read_raw) to a [`RecordReader`](crate::RecordReader).
     pub async fn read(
         &self,
         topic: &TopicInfo,

@@ -69,7 +69,8 @@ impl Client {
     /// Returns the time at which a leader received each of these records, in milliseconds since the Unix epoch. Unlike
     /// the record's timestamp, it is not chosen by the producer. It is `None` for a record that no longer exists.
     ///
-    /// The offsets must be in ascending order. The leader reads the records, so ask for many at once, such as those of a poll.
+    /// The offsets must be in ascending order. The leader reads the records, so ask for many at once, such as those of
+    /// a poll.
     ///
     /// # Errors
     /// Same as [`offset`](Self::offset); [`Error::Refused`] with [`ErrorCode::NotUpgraded`] if the leader runs a build

@@ -54,12 +54,13 @@ impl Client {
         }
     }
 
-    /// Returns a group's lag in each partition that has a committed offset. In the other partitions of the same topics, all
-    /// retained records count as lag, and those without any are omitted.
+    /// Returns a group's lag in each partition that has a committed offset. In the other partitions of the same topics,
+    /// all retained records count as lag, and those without any are omitted.
     ///
-    /// A partition is omitted if its lag cannot be determined within the `within` timeout, for example because it has no leader
-    /// or its topic was deleted. It is also omitted if its committed offset is beyond its end, where the group would skip new
-    /// records. If a partition without a committed offset cannot be examined, its whole topic is omitted.
+    /// A partition is omitted if its lag cannot be determined within the `within` timeout, for example because it has
+    /// no leader or its topic was deleted. It is also omitted if its committed offset is beyond its end, where the
+    /// group would skip new records. If a partition without a committed offset cannot be examined, its whole topic is
+    /// omitted.
     pub async fn group_lag(&self, group: &GroupInfo, within: Duration) -> BTreeMap<PartitionId, Lag> {
         let deadline = active_clock::now() + bounded(within);
         let mut offsets: BTreeMap<_, _> =
@@ -105,11 +106,12 @@ impl Client {
         }
     }
 
-    /// Deletes the committed offsets of a consumer group in one topic, and returns their number. The group may have members, but none
-    /// that reads the topic.
+    /// Deletes the committed offsets of a consumer group in one topic, and returns their number. The group may have
+    /// members, but none that reads the topic.
     ///
     /// # Errors
-    /// [`Error::Refused`] with [`ErrorCode::UnknownGroup`], [`ErrorCode::UnknownTopic`] or [`ErrorCode::GroupNotEmpty`].
+    /// [`Error::Refused`] with [`ErrorCode::UnknownGroup`], [`ErrorCode::UnknownTopic`] or
+    /// [`ErrorCode::GroupNotEmpty`].
     pub async fn delete_offsets(&self, name: &Name, topic: &TopicName) -> Result<usize, Error> {
         let topic = self.topic(topic).await?.id;
         let group = self.group(name).await?;

@@ -126,8 +126,8 @@ impl GroupConsumerBuilder {
     /// Binds the member to a transactional producer, for exactly-once processing. Overrides the
     /// [commit mode](Self::commit_mode).
     ///
-    /// Only [`Transaction::commit_positions`](crate::Transaction::commit_positions) then commits processed records. If a
-    /// transaction of the producer is aborted or dropped, the next poll returns to the committed offsets, so discard
+    /// Only [`Transaction::commit_positions`](crate::Transaction::commit_positions) then commits processed records. If
+    /// a transaction of the producer is aborted or dropped, the next poll returns to the committed offsets, so discard
     /// any records that were polled before. A rebalance waits until the positions of all returned records are in a
     /// transaction.
     pub fn transactional(mut self, producer: &TransactionalProducer) -> Self {

@@ -14,8 +14,8 @@ use crate::{client::Client, connection::NodeApi, error::Error, time::unix_time_m
 /// The distance between a consumer's position and the end of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lag {
-    /// The number of unread records. It is 0 exactly if there are none. Otherwise it is an upper bound, because it includes the gaps
-    /// that compaction and transactions have left before the last record.
+    /// The number of unread records. It is 0 exactly if there are none. Otherwise it is an upper bound, because it
+    /// includes the gaps that compaction and transactions have left before the last record.
     pub records: u64,
     /// The time since the leader received the first unread record, by the local clock; zero if there is none. Record
     /// timestamps do not matter, unless the leader runs a build that cannot report arrival times.
@@ -49,8 +49,9 @@ async fn record_ends(
 }
 
 impl Client {
-    /// Returns the offsets after the last record that a reader of committed records gets, for each partition in which they are known.
-    /// It takes one request, and needs no leaders. A range ends before its partition does if only lagging replicas have responded.
+    /// Returns the offsets after the last record that a reader of committed records gets, for each partition in which
+    /// they are known. It takes one request, and needs no leaders. A range ends before its partition does if only
+    /// lagging replicas have responded.
     ///
     /// # Errors
     /// [`Error::Unreachable`] or [`Error::TimedOut`] if no node responds in time.
@@ -88,8 +89,8 @@ impl Client {
         Ok(Lag { records, time: since_ms.map_or(Duration::ZERO, |since_ms| age(since_ms, unix_time_ms())) })
     }
 
-    /// Returns the time at which a record arrived. If the leader cannot tell, the newest timestamp in the record's batch
-    /// is the best estimate.
+    /// Returns the time at which a record arrived. If the leader cannot tell, the newest timestamp in the record's
+    /// batch is the best estimate.
     async fn arrival_time(&self, id: PartitionId, offset: u64) -> Result<Option<i64>, Error> {
         let call = self.call(format!("read the lag of {}", self.router().topology().place(id)));
         let request = ArrivalRequest { topic: id.topic, partition: id.index, offset };

@@ -211,8 +211,9 @@ impl Shared {
         Ok(())
     }
 
-    /// Sends a heartbeat. The coordinator may hold it until a quarter of the session has passed since the last response,
-    /// at `heard`. If each heartbeat could wait that long, frequent interruptions would let the session expire.
+    /// Sends a heartbeat. The coordinator may hold it until a quarter of the session has passed since the last
+    /// response, at `heard`. If each heartbeat could wait that long, frequent interruptions would let the session
+    /// expire.
     async fn heartbeat(&self, heard: Instant) -> Result<(), Error> {
         let heartbeat = {
             let told = self.told();

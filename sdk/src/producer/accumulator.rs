@@ -246,7 +246,8 @@ impl Accumulator {
         state.closed && state.ready.is_empty() && state.open.is_none()
     }
 
-    /// Batches end in about the order in which they were opened, and thousands may wait, so this checks only the oldest.
+    /// Batches end in about the order in which they were opened, and thousands may wait, so this checks only the
+    /// oldest.
     pub(super) fn forget_finished(&self) {
         let mut state = self.lock();
         while state.unfinished.pop_front_if(|completion| completion.is_complete()).is_some() {}

@@ -119,8 +119,8 @@ impl Append {
         self
     }
 
-    /// Uses this description of the topic instead of looking it up, which is worthwhile for appends to many partitions. If
-    /// that topic has been deleted since, the append fails. The description of a topic with another name is ignored.
+    /// Uses this description of the topic instead of looking it up, which is worthwhile for appends to many partitions.
+    /// If that topic has been deleted since, the append fails. The description of a topic with another name is ignored.
     pub fn known_topic(mut self, topic: Arc<TopicInfo>) -> Self {
         self.known_topic = Some(topic).filter(|topic| topic.name == self.topic);
         self
@@ -133,19 +133,20 @@ impl Append {
         self
     }
 
-    /// Makes the append conditional: it succeeds only if the last record of its key is at `offset`, or, for `None`, if the
-    /// key has no retained record. All records must have the same key, and the topic needs `index.keys`.
+    /// Makes the append conditional: it succeeds only if the last record of its key is at `offset`, or, for `None`, if
+    /// the key has no retained record. All records must have the same key, and the topic needs `index.keys`.
     ///
     /// If several writers expect the same offset, only one succeeds. The others fail with
-    /// [`ErrorCode::EndOffsetMismatch`], and have appended nothing. A retry after a lost response is never such a conflict.
+    /// [`ErrorCode::EndOffsetMismatch`], and have appended nothing. A retry after a lost response is never such a
+    /// conflict.
     pub fn if_last(mut self, offset: impl Into<Option<u64>>) -> Self {
         self.expected_last_offset = Some(offset.into());
         self.expected_history = None;
         self
     }
 
-    /// Like [`if_last`](Self::if_last), but it is also a conflict if a restore or an unsafe recovery has lost the record with
-    /// this version. Another record of the key may then have its offset.
+    /// Like [`if_last`](Self::if_last), but it is also a conflict if a restore or an unsafe recovery has lost the
+    /// record with this version. Another record of the key may then have its offset.
     pub fn if_version(self, version: impl Into<Option<Version>>) -> Self {
         let (offset, expected_history) = version.into().map(|version| (version.offset, version.history)).unzip();
         Self { expected_history, ..self.if_last(offset) }
@@ -174,7 +175,8 @@ impl Append {
     /// starts if one of them is invalid.
     ///
     /// # Errors
-    /// Fails if there are no records, a record is too large or has too many headers, or the records exceed the batch size limit.
+    /// Fails if there are no records, a record is too large or has too many headers, or the records exceed the batch
+    /// size limit.
     pub fn check(&self) -> Result<(), Error> {
         self.check_for(TopicOptions::EMPTY)
     }

@@ -78,9 +78,10 @@ impl ProducerBuilder {
         Self { client, topic, settings: Settings::new(), partition: None, in_flight: None }
     }
 
-    /// Sets the longest time that a batch waits for more records after its first. Default: 5 ms. When one batch has waited
-    /// that long, the client sends all others with the same linger time along with it. Full and flushed batches are sent without waiting. If the
-    /// linger time is not less than the delivery timeout, a batch that is neither full nor flushed may fail without being sent.
+    /// Sets the longest time that a batch waits for more records after its first. Default: 5 ms. When one batch has
+    /// waited that long, the client sends all others with the same linger time along with it. Full and flushed batches
+    /// are sent without waiting. If the linger time is not less than the delivery timeout, a batch that is neither full
+    /// nor flushed may fail without being sent.
     pub fn linger(mut self, linger: Duration) -> Self {
         self.settings.batching.linger = bounded(linger);
         self

@@ -293,8 +293,8 @@ impl Producer {
         &self.handle.topic_options
     }
 
-    /// Returns the size of the largest record that this producer sends, in bytes as encoded. It is 1 MiB unless the topic
-    /// sets `max.message.bytes`. The producer looks up that option again when a record or a batch is too large.
+    /// Returns the size of the largest record that this producer sends, in bytes as encoded. It is 1 MiB unless the
+    /// topic sets `max.message.bytes`. The producer looks up that option again when a record or a batch is too large.
     #[must_use]
     pub fn record_bytes_max(&self) -> usize {
         self.handle.shared.size_limits.record_bytes_max()

@@ -1,7 +1,7 @@
 //! The time at which batches that are not full are sent.
 //!
-//! All batches of a client with the same linger time share one deadline. They then reach a node together, which serves them with
-//! one wake-up and one sync. No batch waits longer than its linger time.
+//! All batches of a client with the same linger time share one deadline. They then reach a node together, which serves
+//! them with one wake-up and one sync. No batch waits longer than its linger time.
 
 use std::time::{Duration, Instant};
 

@@ -15,8 +15,8 @@ pub(super) enum Choice {
     Sticky(PartitionIndex),
 }
 
-/// Chooses partitions as Kafka's Java client does: by the hash of the key; without a key, one partition until its batch is
-/// full, then the next.
+/// Chooses partitions as Kafka's Java client does: by the hash of the key; without a key, one partition until its batch
+/// is full, then the next.
 #[derive(Debug)]
 pub(super) struct Partitioner {
     partition_count: AtomicU32,

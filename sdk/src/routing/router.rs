@@ -69,7 +69,8 @@ pub(crate) struct Router {
     /// The index of the node for requests that any node can serve. Advances when that node fails.
     current: AtomicUsize,
     coordinators: OnceCell<TopicId>,
-    /// True once a heartbeat was late. Group requests then have their own connections, where no throttled request precedes them.
+    /// True once a heartbeat was late. Group requests then have their own connections, where no throttled request
+    /// precedes them.
     pub(crate) separates_groups: AtomicBool,
     pub(super) refreshed: tokio::sync::Mutex<HashMap<TopicId, Instant>>,
     /// The permits for key reads that wait on a node. Other requests share the same connections.

@@ -1,7 +1,8 @@
 //! Confirms that a topic ID still means the same topic.
 //!
-//! A cluster that is restored from copies of its data directories keeps its cluster ID, and assigns the IDs of the lost topics again. No
-//! connection survives that, so only the topics that the client knew before it opened a connection are in doubt.
+//! A cluster that is restored from copies of its data directories keeps its cluster ID, and assigns the IDs of the lost
+//! topics again. No connection survives that, so only the topics that the client knew before it opened a connection are
+//! in doubt.
 
 use std::time::{Duration, Instant};
 
@@ -16,8 +17,8 @@ use crate::{
 };
 
 impl Router {
-    /// Returns the connection unless its node has another topic with this ID. The node confirms each topic once per connection.
-    /// A node that is silent for `timeout` has failed, even if `deadline` is later.
+    /// Returns the connection unless its node has another topic with this ID. The node confirms each topic once per
+    /// connection. A node that is silent for `timeout` has failed, even if `deadline` is later.
     pub(super) async fn confirm_topic(
         &self,
         connection: Connection,
@@ -32,7 +33,8 @@ impl Router {
         let Some(known) = self.topology().known_at(topic, connection.opened()).cloned() else { return Ok(connection) };
         let confirmation = connection.confirmation(topic);
         let confirmed = confirmation.get_or_try_init(|| compare(&connection, topic, &known, timeout, deadline));
-        // Only for the wait for another caller. The request must time out first, because that closes a silent connection.
+        // Only for the wait for another caller. The request must time out first, because that closes a silent
+        // connection.
         match timeout_at((deadline + connection.grace() + 2 * ANSWER_GRACE).into(), confirmed).await {
             Ok(Ok(())) => Ok(connection),
             // The node rejects the request, too, and gives the exact reason, such as a missing permission.
@@ -65,7 +67,8 @@ async fn compare(
     let other = response.topics.iter().find(|found| found.name != known.name || found.created_at != known.created_at);
     let Some(other) = other else { return Ok(()) };
     let message = format!(
-        "the ID {topic} of topic {} now belongs to a new topic {}, because the cluster was reset to an earlier state; restart the client",
+        "the ID {topic} of topic {} now belongs to a new topic {}, because the cluster was reset to an earlier state; \
+         restart the client",
         known.name, other.name
     );
     Err(CallFailure::Refused(ApiError::new(ErrorCode::TopicDeleted, message)))

@@ -9,7 +9,8 @@ use super::{Table, state::State};
 use crate::{consumer::ConsumerBuilder, error::Error};
 
 /// A builder for a [`Table`]. Awaiting it loads the table and [syncs](Table::sync) it, but does not wait
-/// for open transactions. To include the records behind them, call [`Client::wait_until_readable`](crate::Client::wait_until_readable) first.
+/// for open transactions. To include the records behind them, call
+/// [`Client::wait_until_readable`](crate::Client::wait_until_readable) first.
 #[derive(Clone, Debug)]
 #[must_use = "a builder does nothing until it is awaited"]
 pub struct TableBuilder {
@@ -44,7 +45,8 @@ impl TableBuilder {
         Self { consumer: self.consumer.partitions(partitions), has_all_partitions: false, ..self }
     }
 
-    /// Restricts the table to one key, in whichever partitions it is. Other keys are read, but take no memory. Default: all keys.
+    /// Restricts the table to one key, in whichever partitions it is. Other keys are read, but take no memory. Default:
+    /// all keys.
     pub fn key(self, key: Option<impl AsRef<[u8]>>) -> Self {
         Self { key: key.map(|key| Bytes::copy_from_slice(key.as_ref())), ..self }
     }

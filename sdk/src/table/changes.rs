@@ -92,7 +92,8 @@ impl Subscriber {
             place: Place::of_topic(topic),
             code: ErrorCode::Overloaded,
             message: format!(
-                "the reader has fallen behind by more than {bytes_max} bytes of changes; start again from a new snapshot"
+                "the reader has fallen behind by more than {bytes_max} bytes of changes; start again from a new \
+                 snapshot"
             ),
             outcome_unknown: false,
         });

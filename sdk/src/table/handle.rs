@@ -149,8 +149,8 @@ impl Table {
     }
 
     /// Waits until the table reflects every write and delete that was acknowledged before the call. Reads that follow
-    /// are linearizable for each key. Such a write may lie behind the records of an open transaction, so this also waits
-    /// for the transactions that are open at the call.
+    /// are linearizable for each key. Such a write may lie behind the records of an open transaction, so this also
+    /// waits for the transactions that are open at the call.
     ///
     /// # Errors
     /// The error that has stopped the table; [`Error::TimedOut`] if a partition has no leader, or if the table makes no

@@ -178,10 +178,13 @@ impl Reader {
         if catch_up.setbacks <= SETBACKS_MAX {
             return Ok(());
         }
-        Err(self.refused(ErrorCode::OffsetOutOfRange, format!(
-            "partition {partition} was compacted or trimmed ahead of the reader {SETBACKS_MAX} times in a row; increase \
-             delete.retention.ms, min.compaction.lag.ms or the retention of the topic"
-        )))
+        Err(self.refused(
+            ErrorCode::OffsetOutOfRange,
+            format!(
+                "partition {partition} was compacted or trimmed ahead of the reader {SETBACKS_MAX} times in a row; \
+             increase delete.retention.ms, min.compaction.lag.ms or the retention of the topic"
+            ),
+        ))
     }
 
     fn check_size(&self, bytes: usize) -> Result<(), Error> {

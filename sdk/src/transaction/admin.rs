@@ -99,8 +99,8 @@ impl Client {
         self.transactions_of(PartitionId { topic: topic.id, index: partition }).await
     }
 
-    /// Lists the transactions that have no outcome in the replica on a node. A [recovery](Self::recover_partition) from that replica may
-    /// abort them in this partition only.
+    /// Lists the transactions that have no outcome in the replica on a node. A [recovery](Self::recover_partition) from
+    /// that replica may abort them in this partition only.
     ///
     /// # Errors
     /// If the node does not respond in time, has no such replica, or runs an older build.

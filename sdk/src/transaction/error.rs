@@ -40,8 +40,8 @@ pub enum AbortCause {
     Request(#[from] Error),
 }
 
-/// A commit whose outcome is unknown. It can only be retried. If it is dropped, the producer completes the commit before
-/// its next transaction, without reporting the outcome.
+/// A commit whose outcome is unknown. It can only be retried. If it is dropped, the producer completes the commit
+/// before its next transaction, without reporting the outcome.
 #[derive(Clone, Debug)]
 pub struct UnknownCommit {
     ending: Arc<Ending>,

@@ -78,8 +78,8 @@ impl<'a> Transaction<'a> {
         self.write(topic, ProducerRecord { partition: Some(partition), record }).await
     }
 
-    /// Returns the number of partitions among which this transaction places the keys of a topic. It follows added partitions
-    /// from one transaction to the next.
+    /// Returns the number of partitions among which this transaction places the keys of a topic. It follows added
+    /// partitions from one transaction to the next.
     ///
     /// # Errors
     /// [`TransactionError::Aborted`] if the topic cannot be looked up; [`TransactionError::Fenced`].
@@ -116,8 +116,8 @@ impl<'a> Transaction<'a> {
     /// producer. Nothing is sent if the member has not advanced.
     ///
     /// # Errors
-    /// [`TransactionError::Aborted`] if the member has lost a partition, is not bound to this producer, or has not polled
-    /// since the last abort; [`TransactionError::Fenced`].
+    /// [`TransactionError::Aborted`] if the member has lost a partition, is not bound to this producer, or has not
+    /// polled since the last abort; [`TransactionError::Fenced`].
     pub async fn commit_positions(&mut self, member: &mut GroupConsumer) -> Result<(), TransactionError> {
         self.check().await?;
         let offsets = match member.positions_for(&self.producer.aborts) {

@@ -13,8 +13,9 @@ use crate::{backoff::Backoff, client::Client, consumer::OFFSETS_IN_FLIGHT_MAX, e
 const READ_BYTES: usize = 256 << 10;
 
 impl Client {
-    /// Waits until readers of committed records can get all records of these partitions that were acknowledged before the call. It
-    /// waits for an open transaction only if records of other writers follow its first one, even aborted ones.
+    /// Waits until readers of committed records can get all records of these partitions that were acknowledged before
+    /// the call. It waits for an open transaction only if records of other writers follow its first one, even aborted
+    /// ones.
     ///
     /// # Errors
     /// [`Error::TimedOut`] if such a transaction does not end before the timeout, or a partition has no leader.
@@ -37,7 +38,8 @@ impl Client {
                         place: Place::of_partition(Some(&topic.name), partition),
                         waited: self.timeout(),
                         reason: format!(
-                            "an open transaction holds back partition {partition} from offset {stable}; try again, or see `quorate transaction list`"
+                            "an open transaction holds back partition {partition} from offset {stable}; try again, or \
+                             see `quorate transaction list`"
                         ),
                         code: Some(ErrorCode::NotReady),
                         outcome_unknown: false,

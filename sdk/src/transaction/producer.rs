@@ -24,8 +24,8 @@ use crate::{
 
 /// A producer that writes one [`Transaction`] at a time, to any topics.
 ///
-/// Only the newest producer with a transactional id can write. Give each instance of an application its own id, and keep
-/// it across restarts: the new producer then aborts what a crash has left open, without waiting for the timeout.
+/// Only the newest producer with a transactional id can write. Give each instance of an application its own id, and
+/// keep it across restarts: the new producer then aborts what a crash has left open, without waiting for the timeout.
 #[derive(Debug)]
 pub struct TransactionalProducer {
     pub(super) session: Arc<Session>,
@@ -48,7 +48,8 @@ pub(super) struct KnownTopic {
     counted_at: Instant,
 }
 
-/// A counter that grows whenever a transaction of a producer ends without a confirmed commit. Its group members watch it.
+/// A counter that grows whenever a transaction of a producer ends without a confirmed commit. Its group members watch
+/// it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AbortCount(Arc<AtomicU64>);
 

@@ -94,8 +94,8 @@ impl ErasureView {
     }
 }
 
-/// Counts the entries of a table that are outside the partition of the default partitioner. A newer value or a tombstone of such a key
-/// may be in another partition, where it does not replace them.
+/// Counts the entries of a table that are outside the partition of the default partitioner. A newer value or a
+/// tombstone of such a key may be in another partition, where it does not replace them.
 #[must_use]
 pub fn misplaced_keys(entries: &[quorate::ConsumedRecord], partitions: u32) -> usize {
     let home = |entry: &quorate::ConsumedRecord| {

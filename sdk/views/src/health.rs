@@ -171,16 +171,19 @@ impl Trouble {
             Problem::NodeDown { node, .. } => {
                 match info.nodes.iter().find(|info| info.id == *node).and_then(|info| info.leaving) {
                     Some(Departure::Dead) => (
-                        "its replicas are rebuilt on other nodes, and then the node is removed from the cluster".to_owned(),
+                        "its replicas are rebuilt on other nodes, and then the node is removed from the cluster"
+                            .to_owned(),
                         "wait for the removal to complete",
                         "quorate cluster tasks --watch".to_owned(),
                     ),
                     Some(Departure::Serving) | None => (
                         match all_have_leaders {
-                            true => {
-                                "other nodes lead its partitions; after a restart, it catches up automatically; `quorate cluster healing status` shows if its replicas will be rebuilt".to_owned()
-                            }
-                            false => "partitions with a majority on other nodes remain available; the others wait for this node".to_owned(),
+                            true => "other nodes lead its partitions; after a restart, it catches up automatically; \
+                                 `quorate cluster healing status` shows if its replicas will be rebuilt"
+                                .to_owned(),
+                            false => "partitions with a majority on other nodes remain available; the others wait for \
+                                 this node"
+                                .to_owned(),
                         },
                         "wait if the node is restarting; otherwise check its log and its network, and start it again",
                         "quorate cluster health --watch".to_owned(),

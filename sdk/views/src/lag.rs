@@ -19,8 +19,9 @@ impl RetainedOffsets {
         partitions.map(|(topic, info)| (PartitionId { topic, index: info.index }, retained(info))).collect()
     }
 
-    /// Returns the offsets of a group's partitions, without those after their last committed record. That takes one request if the
-    /// group does not seem to be at the end. Returns none if it has committed an offset beyond the end, because its lag is then unknown.
+    /// Returns the offsets of a group's partitions, without those after their last committed record. That takes one
+    /// request if the group does not seem to be at the end. Returns none if it has committed an offset beyond the end,
+    /// because its lag is then unknown.
     pub async fn readable_by(&self, client: &Client, group: &GroupInfo) -> Self {
         let mut committed = self.positions(group);
         let mut readable: Self = committed.keys().filter_map(|id| Some((*id, self.0.get(id)?.clone()))).collect();
@@ -42,7 +43,8 @@ impl RetainedOffsets {
         readable
     }
 
-    /// Returns the number of unread records in each known partition of the topics in which the group has committed an offset.
+    /// Returns the number of unread records in each known partition of the topics in which the group has committed an
+    /// offset.
     pub fn lags<'a>(&'a self, group: &'a GroupInfo) -> impl Iterator<Item = (PartitionId, u64)> + 'a {
         let positions = self.positions(group).into_iter();
         positions.filter_map(|(id, offset)| Some((id, Lag::records_after(offset, self.0.get(&id)?.clone()))))

@@ -1,4 +1,5 @@
-//! A leader that has lost its majority keeps its role, but commits nothing. Views show its partition without a leader, as nodes count it.
+//! A leader that has lost its majority keeps its role, but commits nothing. Views show its partition without a leader,
+//! as nodes count it.
 
 use quorate::{Client, ClusterInfo, Error, NodeState, ReplicaRole, TopicInfo};
 

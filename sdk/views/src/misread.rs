@@ -48,7 +48,8 @@ impl Misread {
         }
     }
 
-    /// Returns the warning for a file that was stored with one value per line. `as_dump` is the option that reads a dump.
+    /// Returns the warning for a file that was stored with one value per line. `as_dump` is the option that reads a
+    /// dump.
     #[must_use]
     pub fn warning(self, as_dump: &str) -> String {
         let (format, filter) = self.conversion();

@@ -107,8 +107,8 @@ async fn may_be_compacted(client: &Client, topic: &TopicInfo, retained: &Retaine
     each.buffer_unordered(PARTITIONS_ASKED_MAX).any(ready).await
 }
 
-/// Returns the last `count` records of a range. `read` returns the first records of a range, or at least the last `count`
-/// of those, and the offset after them.
+/// Returns the last `count` records of a range. `read` returns the first records of a range, or at least the last
+/// `count` of those, and the offset after them.
 ///
 /// Logs are read only forward. So the search steps back exponentially, and bisects once it has met enough records.
 ///

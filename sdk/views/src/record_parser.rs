@@ -135,7 +135,10 @@ impl<'de> Deserialize<'de> for Text<'de> {
             type Value = Text<'de>;
 
             fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-                formatter.write_str("a string (JSON inside a value must be encoded as a string, or needs --json-values or ?json_values)")
+                formatter.write_str(
+                    "a string (JSON inside a value must be encoded as a string, or needs --json-values \
+                     or ?json_values)",
+                )
             }
 
             fn visit_borrowed_str<E: Error>(self, text: &'de str) -> Result<Text<'de>, E> {

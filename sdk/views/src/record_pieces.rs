@@ -32,7 +32,8 @@ impl<'a> RecordView<'a> {
         self.head().len() + self.tokens().map(size).sum::<usize>()
     }
 
-    /// Returns the same text as serialization does, in pieces of about `piece_bytes`. A piece may exceed that by 18 KiB.
+    /// Returns the same text as serialization does, in pieces of about `piece_bytes`. A piece may exceed that by 18
+    /// KiB.
     #[must_use]
     pub fn json_pieces(self, piece_bytes: usize) -> Box<dyn Iterator<Item = String> + Send + 'a> {
         let mut piece = self.head();

@@ -21,7 +21,8 @@ pub struct RecoveryPlanView {
     /// The partitions.
     #[serde(flatten)]
     pub recovery: RecoverView,
-    /// The transactions that may be aborted in a recovered partition even if they were committed elsewhere; `null` if unknown.
+    /// The transactions that may be aborted in a recovered partition even if they were committed elsewhere; `null` if
+    /// unknown.
     pub open_transactions: Option<Vec<crate::OpenTransactionView>>,
 }
 
@@ -51,8 +52,8 @@ pub enum Verdict {
         node: u64,
         /// The end offset of the replica. Records from this offset on, which only the missing replicas had, are lost.
         log_end_offset: u64,
-        /// The last stable offset of the replica. Later records remain in the partition, although they may never have been
-        /// acknowledged. Those of transactions without an outcome in this replica may be aborted.
+        /// The last stable offset of the replica. Later records remain in the partition, although they may never have
+        /// been acknowledged. Those of transactions without an outcome in this replica may be aborted.
         high_watermark: u64,
         /// True if the log of the replica is damaged.
         damaged: bool,
@@ -74,7 +75,8 @@ pub struct SurvivorView {
     pub node: u64,
     /// The end offset of the replica.
     pub log_end_offset: u64,
-    /// The last stable offset of the replica. Later records may never have been acknowledged, or belong to open transactions.
+    /// The last stable offset of the replica. Later records may never have been acknowledged, or belong to open
+    /// transactions.
     pub high_watermark: u64,
     /// True if the log of the replica is damaged.
     pub damaged: bool,

@@ -38,8 +38,8 @@ pub enum ResetError<E> {
 
 /// Resolves a position in each partition to an offset, and returns the offsets in the order of `positions`.
 ///
-/// `lookup` is [`readable_offset`](crate::readable_offset) for committed records, with the caller's timeout and error type.
-/// So a reset to the end skips no record of an open transaction.
+/// `lookup` is [`readable_offset`](crate::readable_offset) for committed records, with the caller's timeout and error
+/// type. So a reset to the end skips no record of an open transaction.
 ///
 /// # Errors
 /// Returns the error of the first partition whose lookup fails or whose explicit offset is out of range.

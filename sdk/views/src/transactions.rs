@@ -140,7 +140,8 @@ pub async fn open_transactions(
     with_ids(open, client.unfinished_transactions(), timeout).await
 }
 
-/// Returns the transactions that a recovery from the first survivors may abort, or `None` if one of those does not list them in time.
+/// Returns the transactions that a recovery from the first survivors may abort, or `None` if one of those does not list
+/// them in time.
 pub async fn transactions_at_risk(
     client: &Client,
     topic: &TopicName,

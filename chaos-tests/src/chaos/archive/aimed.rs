@@ -65,8 +65,9 @@ impl Backup<'_> {
             cluster.nodes[at].hold_sync(true);
         }
         let plain = topic(PLAIN)?;
-        // A power cut may keep the first record, which is written but not synced. The second one waits behind it in memory, for as
-        // long as a round may take without these disks. With a key, an append needs no producer ID from the metadata group.
+        // A power cut may keep the first record, which is written but not synced. The second one waits behind it in
+        // memory, for as long as a round may take without these disks. With a key, an append needs no producer ID from
+        // the metadata group.
         for (key, wait) in [("written", SECOND / 5), ("unwritten", 12 * SECOND)] {
             let append = self.clients.client.append(&plain).idempotency_key(key);
             drop(tokio::time::timeout(wait, append.records([self.clients.record(key)])).await);

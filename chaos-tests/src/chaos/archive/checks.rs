@@ -90,8 +90,8 @@ impl Contents {
         })
     }
 
-    /// Checks what holds in the original and in each whole point. These must be there: the first `committed` transactions, and
-    /// the plain records up to `plain_end`.
+    /// Checks what holds in the original and in each whole point. These must be there: the first `committed`
+    /// transactions, and the plain records up to `plain_end`.
     pub(super) fn check_whole(&self, seen: &Seen, (committed, plain_end): (usize, u64)) -> Result<(), String> {
         let [tiered, mirror] = self.committed.each_ref().map(|records| records.values().collect::<Vec<_>>());
         let label =
@@ -134,7 +134,8 @@ impl Contents {
         }
     }
 
-    /// Checks the compacted topic against the `writes` up to the ends of its partitions, and reads of keys against a scan.
+    /// Checks the compacted topic against the `writes` up to the ends of its partitions, and reads of keys against a
+    /// scan.
     pub(super) async fn check_keys(&self, client: &Client, writes: &[(u32, Option<u64>, Keyed)]) -> Result<(), String> {
         let compacted = topic_name(COMPACTED)?;
         let events = topic_name(EVENTS)?;

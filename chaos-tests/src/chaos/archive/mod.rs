@@ -1,7 +1,7 @@
 //! The archive in a run: faults of its store beside those of the cluster, a tiered topic, and restores at the end.
 //!
-//! A run restores its newest point, either beside the running cluster (*twin*) or after it has stopped (*lose-cluster*), an
-//! earlier whole point, and a partial one. A twin runs on, and is restored again.
+//! A run restores its newest point, either beside the running cluster (*twin*) or after it has stopped
+//! (*lose-cluster*), an earlier whole point, and a partial one. A twin runs on, and is restored again.
 
 mod aimed;
 mod checks;
@@ -244,7 +244,8 @@ impl<'a> Backup<'a> {
         for node in cluster.nodes.iter_mut().filter(|node| node.is_running()) {
             node.try_stop().await?;
         }
-        // The cluster has run on while its twin was restored. Only after the keep time may a later point replace this one.
+        // The cluster has run on while its twin was restored. Only after the keep time may a later point replace this
+        // one.
         let expected = (!is_twin || requested_at.elapsed() < self.keep).then_some(newest.as_str());
         if !is_twin {
             self.restore(&archive, (&newest, true), &original, Restore::Interrupted).await?;

@@ -12,7 +12,8 @@ use crate::{
     proxy::{Link, Rule},
 };
 
-/// More than the age of a response with which a learner is promoted, and less than the timeout of its replication session.
+/// More than the age of a response with which a learner is promoted, and less than the timeout of its replication
+/// session.
 const LATE: Duration = Duration::from_millis(3_300);
 
 impl Operator<'_> {

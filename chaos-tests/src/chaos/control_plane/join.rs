@@ -1,4 +1,5 @@
-//! After nodes have joined, the rebalance ends and each node has its share, even one that joins as an earlier rebalance ends.
+//! After nodes have joined, the rebalance ends and each node has its share, even one that joins as an earlier rebalance
+//! ends.
 
 use super::operator::{Operator, as_soon_as, failed};
 use crate::chaos::workload::CHURN_PARTITIONS_MAX;

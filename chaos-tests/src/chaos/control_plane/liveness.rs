@@ -1,7 +1,7 @@
 //! A cluster without faults settles: its tasks end, and its replicas and leaders are balanced.
 //!
-//! Replicas are balanced only on request or after a join. Leaders are balanced automatically, once a node that was unfit
-//! has passed its probation.
+//! Replicas are balanced only on request or after a join. Leaders are balanced automatically, once a node that was
+//! unfit has passed its probation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -65,8 +65,8 @@ impl Operator<'_> {
     }
 }
 
-/// Checks that leaders are as balanced as the placement allows: no chain of leadership transfers leads from a node to one
-/// that leads at least two partitions fewer.
+/// Checks that leaders are as balanced as the placement allows: no chain of leadership transfers leads from a node to
+/// one that leads at least two partitions fewer.
 fn leaders_balanced<'a>(partitions: impl Iterator<Item = &'a PartitionInfo>) -> Result<(), String> {
     let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
     let mut successors: BTreeMap<u64, BTreeSet<u64>> = BTreeMap::new();

@@ -39,7 +39,8 @@ pub(super) struct Operator<'a> {
     pub(super) members: BTreeSet<u64>,
     /// The recorder of the workload, while that is running.
     pub(super) recorder: Option<&'a Recorder>,
-    /// The node with damaged logs. No other node may lose its disk, or a partition could be left with one intact replica.
+    /// The node with damaged logs. No other node may lose its disk, or a partition could be left with one intact
+    /// replica.
     pub(super) bad_disk: Option<u64>,
     /// The steps of the current procedure, for the verdict.
     pub(super) steps: Vec<String>,

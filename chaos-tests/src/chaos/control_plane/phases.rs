@@ -53,7 +53,8 @@ impl ControlPlane<'_> {
         Ok(())
     }
 
-    /// Lets the cluster outlast each lasting fault of the run. `producers` are those that must each resume. Returns the victims.
+    /// Lets the cluster outlast each lasting fault of the run. `producers` are those that must each resume. Returns the
+    /// victims.
     pub(in crate::chaos) async fn lasting_faults(
         &mut self,
         cluster: &mut ChaosCluster,

@@ -11,7 +11,8 @@ use crate::chaos::workload::CHURN_PARTITIONS_MAX;
 /// Longer than it takes until a node counts as down.
 const DOWN_MS_MAX: u64 = 3_000;
 
-/// Returns whether the earlier network faults may have made the controller consider a node unfit at `created`. New topics avoid it then.
+/// Returns whether the earlier network faults may have made the controller consider a node unfit at `created`. New
+/// topics avoid it then.
 fn was_unfit(node: &NodeHealing, created: Instant) -> bool {
     match node.fitness.as_str() {
         "slow" | "partitioned" => true,
@@ -38,8 +39,8 @@ impl Operator<'_> {
         as_soon_as("the node is ready", async || self.probe(started, "/readyz").await).await?;
         let before = as_soon_as("all nodes are up", async || self.all_up(&client).await).await?.nodes;
 
-        // Replicas go to the nodes that have the fewest, so a node is passed over until all others have more. The workload
-        // may create or delete its temporary topic in the meantime.
+        // Replicas go to the nodes that have the fewest, so a node is passed over until all others have more. The
+        // workload may create or delete its temporary topic in the meantime.
         let needed_for = |count: u32| -> u32 {
             before.iter().map(|other| (count + 1 + CHURN_PARTITIONS_MAX).saturating_sub(other.replica_count)).sum()
         };
@@ -58,8 +59,8 @@ impl Operator<'_> {
         }
         match skipped.first() {
             Some(node) => Err(format!(
-                "a topic created just after node {started} had started is not spread over all healthy nodes: node {} has none \
-                 of its {partitions} partitions",
+                "a topic created just after node {started} had started is not spread over all healthy nodes: node {} \
+                 has none of its {partitions} partitions",
                 node.id
             )),
             None => Ok(()),

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use clap::ValueEnum;
 use quorate_faulty_vfs::SplitMix64;
 
-/// The random streams of a seed for the choice of procedures and for their parameters. Faults and clients use low numbers.
+/// The random streams of a seed for the choice of procedures and for their parameters. Faults and clients use low
+/// numbers.
 const CHOICE_STREAM: u64 = 1 << 40;
 const PARAMETER_STREAM: u64 = CHOICE_STREAM + 1;
 

@@ -45,7 +45,8 @@ impl Operator<'_> {
         self.recover(&topic, &outlooks).await.map_err(|why| format!("an accepted recovery did not end: {why}"))
     }
 
-    /// Recovers partitions as `quorate topic recover` does, and waits until they accept writes and have two replicas again.
+    /// Recovers partitions as `quorate topic recover` does, and waits until they accept writes and have two replicas
+    /// again.
     async fn recover(&mut self, topic: &TopicInfo, outlooks: &[OutlookInfo]) -> Result<(), String> {
         for outlook in outlooks {
             let survivor = outlook.survivors.first().ok_or_else(|| format!("no replica is left: {outlook:?}"))?;

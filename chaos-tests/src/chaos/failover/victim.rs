@@ -45,8 +45,8 @@ pub(super) fn third(partitions: usize) -> RangeInclusive<usize> {
     partitions / 3..=partitions.div_ceil(3)
 }
 
-/// Waits until a node leads a third of the partitions. Then sends a record to each of these, so that the producer knows the
-/// leaders.
+/// Waits until a node leads a third of the partitions. Then sends a record to each of these, so that the producer knows
+/// the leaders.
 ///
 /// # Errors
 /// If a partition has no leader for too long, or takes no record.

@@ -77,7 +77,8 @@ impl Display for Floods {
         for Flood { kind, per_second, failed, alone_p50_ms, p50_ms, p99_ms, calm_after_seconds, .. } in &self.floods {
             writeln!(
                 formatter,
-                "{:<14} {per_second:>10.0} {failed:>7} {alone_p50_ms:>17.1} ms {p50_ms:>5.0} ms {p99_ms:>5.0} ms {calm_after_seconds:>9.1} s",
+                "{:<14} {per_second:>10.0} {failed:>7} {alone_p50_ms:>17.1} ms {p50_ms:>5.0} ms {p99_ms:>5.0} ms \
+                 {calm_after_seconds:>9.1} s",
                 kind.name()
             )?;
         }

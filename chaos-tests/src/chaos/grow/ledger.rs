@@ -113,8 +113,8 @@ impl Judge {
     /// Checks the next record of a partition.
     ///
     /// # Errors
-    /// If offsets before it are missing; if the record was never sent, or sent to another partition; if it is a duplicate or out of
-    /// its writer's order; or if another record was acknowledged at this offset.
+    /// If offsets before it are missing; if the record was never sent, or sent to another partition; if it is a
+    /// duplicate or out of its writer's order; or if another record was acknowledged at this offset.
     pub(super) fn take(&mut self, partition: u32, offset: u64, value: &[u8]) -> Result<(), String> {
         let place = format_args!("partition {partition} offset {offset}");
         let next =

@@ -36,8 +36,8 @@ use membership::Owed;
 const ROLES_AGE_MAX: Duration = Duration::from_secs(2);
 /// The longest time for which syncs are held before a power cut.
 const SYNC_HELD_MS_MAX: u64 = 200;
-/// With this many doubted replicas on a node, no more are damaged. If more than three, and a tenth of its replicas, are in doubt,
-/// the cluster replaces none of them.
+/// With this many doubted replicas on a node, no more are damaged. If more than three, and a tenth of its replicas, are
+/// in doubt, the cluster replaces none of them.
 const DOUBTED_MAX: usize = 2;
 /// The time between two checks whether a node is there or has done what it was asked.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -430,8 +430,8 @@ impl<'a> Injector<'a> {
         }
     }
 
-    /// Reports processes that ended although no fault killed them, and starts them again. Two kinds may end: nodes with a failing
-    /// disk, which are started once the disk works again, and nodes that leave the cluster.
+    /// Reports processes that ended although no fault killed them, and starts them again. Two kinds may end: nodes with
+    /// a failing disk, which are started once the disk works again, and nodes that leave the cluster.
     fn find_crashes(&mut self) {
         for number in self.members.clone() {
             let failing = |(nodes, faults): &(Vec<u64>, NodeFaults)| nodes.contains(&number) && faults.disk_fails();

@@ -10,7 +10,8 @@ use super::{NemesisKind, Role};
 pub enum State {
     /// The fault is in force.
     Installed,
-    /// The fault is in force, but may have hit a node without the planned role, because the roles were last seen too long ago.
+    /// The fault is in force, but may have hit a node without the planned role, because the roles were last seen too
+    /// long ago.
     Indeterminate,
     /// The fault was not injected.
     Skipped,

@@ -18,7 +18,8 @@ const OVERLAP_ONCE_IN: u64 = 3;
 /// The frequency and the targets of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pace {
-    /// The average length of a slot: a fault, its healing and the quiet time after it. Shorter if the kinds would not all fit.
+    /// The average length of a slot: a fault, its healing and the quiet time after it. Shorter if the kinds would not
+    /// all fit.
     pub every: Duration,
     /// If set, the only role that is hit. Does not apply to kinds that cannot hit it.
     pub role: Option<Role>,

@@ -118,7 +118,8 @@ impl Chart {
             let x = LEFT + PLOT * at / seconds;
             let _ = write!(
                 drawn,
-                "<line class=grid x1={x:.1} x2={x:.1} y1=0 y2={height} /><text x={x:.1} y={:.1} class=tick>{at} s</text>",
+                "<line class=grid x1={x:.1} x2={x:.1} y1=0 y2={height} /><text x={x:.1} y={:.1} class=tick>{at} \
+                 s</text>",
                 height + 14.0
             );
         }

@@ -3,23 +3,16 @@
 use super::{Chart, Verdict};
 use crate::{chaos::verdict::Outcome, checker::Counts};
 
-const STYLE: &str = "\
-:root{--fg:#1b1f24;--bg:#fff;--dim:#6b7280;--grid:#e5e7eb;--a:#2563eb;--b:#d97706;--bad:#dc2626;--ok:#16a34a;--card:#f6f7f9}\
-@media(prefers-color-scheme:dark){:root{--fg:#e6e8eb;--bg:#14171a;--dim:#9aa3ad;--grid:#2a2f35;--a:#60a5fa;--b:#fbbf24;\
---bad:#f87171;--ok:#4ade80;--card:#1d2126}}\
-body{font:15px/1.45 system-ui,sans-serif;color:var(--fg);background:var(--bg);max-width:1140px;margin:2rem auto;padding:0 1rem}\
-h1{font-size:1.5rem;margin:0 0 .5rem}h2{font-size:1rem;margin:1.6rem 0 .3rem}\
-.badge{display:inline-block;padding:.15em .7em;border-radius:1em;color:#fff;font-weight:600}\
-.passed{background:var(--ok)}.violated{background:var(--bad)}.inconclusive{background:var(--b)}\
-.cards{display:flex;flex-wrap:wrap;gap:.6rem;margin:1rem 0}.card{background:var(--card);border-radius:.5rem;padding:.5rem .8rem}\
-.card b{display:block;font-size:1.25rem;font-variant-numeric:tabular-nums}.card span,.none,footer{color:var(--dim)}\
-svg{width:100%;height:auto;display:block}.grid{stroke:var(--grid)}.tick,.label{fill:var(--dim);font-size:11px}\
-.label,.name{text-anchor:end}.name{font-size:12px}.tick{text-anchor:middle}.line{fill:none;stroke-width:1.5}.line.a{stroke:var(--a)}.line.b{stroke:var(--b)}\
-text.a{fill:var(--a)}text.b{fill:var(--b)}.area.a{fill:var(--a);opacity:.55}.fault{fill:var(--b)}.bad{fill:var(--bad)}.ok{fill:var(--a)}\
-.node{stroke:var(--bg);stroke-width:1}.n0{fill:#64748b}.n1{fill:#2563eb}.n2{fill:#16a34a}.n3{fill:#d97706}.n4{fill:#9333ea}\
-.n5{fill:#0891b2}.n6{fill:#db2777}.n7{fill:#65a30d}\
-table{border-collapse:collapse;width:100%}td,th{text-align:left;padding:.25rem .6rem .25rem 0;vertical-align:top;\
-border-bottom:1px solid var(--grid)}code{background:var(--card);padding:.15em .4em;border-radius:.3em;overflow-wrap:anywhere}";
+const STYLE: &str = ":root{--fg:#1b1f24;--bg:#fff;--dim:#6b7280;--grid:#e5e7eb;--a:#2563eb;--b:#d97706;--bad:#dc2626;--ok:#16a34a;--card:#f6f7f9}@media(prefers-color-scheme:dark){:root{--fg:#e6e8eb;--bg:#14171a;--dim:#9aa3ad;--grid:#2a2f35;--a:#60a5fa;--b:#fbbf24;--bad:#f87171;--ok:#4ade80;--card:#1d2126}}body{font:15px/1.45 \
+     system-ui,sans-serif;color:var(--fg);background:var(--bg);max-width:1140px;margin:2rem auto;padding:0 \
+     1rem}h1{font-size:1.5rem;margin:0 0 .5rem}h2{font-size:1rem;margin:1.6rem 0 \
+     .3rem}.badge{display:inline-block;padding:.15em \
+     .7em;border-radius:1em;color:#fff;font-weight:600}.passed{background:var(--ok)}.violated{background:var(--bad)}.inconclusive{background:var(--b)}.cards{display:flex;flex-wrap:wrap;gap:.6rem;margin:1rem \
+     0}.card{background:var(--card);border-radius:.5rem;padding:.5rem .8rem}.card \
+     b{display:block;font-size:1.25rem;font-variant-numeric:tabular-nums}.card \
+     span,.none,footer{color:var(--dim)}svg{width:100%;height:auto;display:block}.grid{stroke:var(--grid)}.tick,.label{fill:var(--dim);font-size:11px}.label,.name{text-anchor:end}.name{font-size:12px}.tick{text-anchor:middle}.line{fill:none;stroke-width:1.5}.line.a{stroke:var(--a)}.line.b{stroke:var(--b)}text.a{fill:var(--a)}text.b{fill:var(--b)}.area.a{fill:var(--a);opacity:.55}.fault{fill:var(--b)}.bad{fill:var(--bad)}.ok{fill:var(--a)}.node{stroke:var(--bg);stroke-width:1}.n0{fill:#64748b}.n1{fill:#2563eb}.n2{fill:#16a34a}.n3{fill:#d97706}.n4{fill:#9333ea}.n5{fill:#0891b2}.n6{fill:#db2777}.n7{fill:#65a30d}table{border-collapse:collapse;width:100%}td,th{text-align:left;padding:.25rem \
+     .6rem .25rem 0;vertical-align:top;border-bottom:1px solid var(--grid)}code{background:var(--card);padding:.15em \
+     .4em;border-radius:.3em;overflow-wrap:anywhere}";
 
 /// Escapes text for HTML.
 pub(super) fn escape(text: &str) -> String {

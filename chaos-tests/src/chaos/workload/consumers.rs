@@ -132,7 +132,8 @@ fn note(process: &Process, topic: u32, invoked_ns: u64, error: &Error) {
             process.recorder.record(process.number, partition, invoked_ns, call);
         }
         Error::Corrupt { .. } => process.defects.add(format!("consumer {}: {error}", process.number)),
-        // The consumer asked for an offset that existed. A refusal without the leader's offsets may be due to deleted records.
+        // The consumer asked for an offset that existed. A refusal without the leader's offsets may be due to deleted
+        // records.
         Error::OffsetOutOfRange { .. } => {
             process.defects.add(format!("consumer {} is beyond the end: {error}", process.number));
         }

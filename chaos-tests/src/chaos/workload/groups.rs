@@ -156,7 +156,8 @@ async fn member(process: &Process, topics: &Topics, mode: CommitMode, mut leavin
                 if let Some(last) = records.last() {
                     let now = (last.id(), last.offset + 1, consumer.epoch());
                     let before = handed_out.replace(now).filter(|_| mode == CommitMode::AfterProcessing);
-                    // In this mode a poll commits the previous records before it returns more, unless a rebalance came between.
+                    // In this mode a poll commits the previous records before it returns more, unless a rebalance came
+                    // between.
                     if let Some((id, offset, _)) = before.filter(|(.., epoch)| epoch.is_some() && *epoch == now.2)
                         && let Some(partition) = key(topics, id)
                     {
@@ -263,7 +264,8 @@ pub(super) async fn start_reader(mut process: Process, group: Group) -> Result<J
             let invoked_ns = process.recorder.now_ns();
             let committed = match client.group(&name).await {
                 Ok(group) => group.committed,
-                // The group does not exist before its first member. If it were lost, this records that nothing is committed.
+                // The group does not exist before its first member. If it were lost, this records that nothing is
+                // committed.
                 Err(error) if error.code() == Some(ErrorCode::UnknownGroup) => Vec::new(),
                 Err(error) => {
                     tracing::debug!(%error, "cannot read the committed offsets of the group");

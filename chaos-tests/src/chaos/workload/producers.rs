@@ -65,7 +65,8 @@ pub(super) async fn start_bulk(process: Process) -> Result<JoinHandle<()>, Strin
     Ok(tokio::spawn(produce(process, producers, delivery_timeout, Load::Bulk)))
 }
 
-/// Starts a bulk producer that also deletes old records, as retention would, so that the logs recycle their files during the faults.
+/// Starts a bulk producer that also deletes old records, as retention would, so that the logs recycle their files
+/// during the faults.
 pub(super) async fn start_trimming(mut process: Process) -> Result<[JoinHandle<()>; 2], String> {
     let [.., delivery_timeout] = DELIVERY_TIMEOUTS;
     let partition = PartitionKey { topic: TRIMMED, index: 0 };

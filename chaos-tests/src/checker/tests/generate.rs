@@ -29,8 +29,8 @@ struct Simulation {
     group: (u64, u64),
 }
 
-/// A history of one partition without anomalies. It has overlapping sends of several producers, some of which fail or have an
-/// unknown outcome, consumers that seek, end offsets, a drain, and three replicas with unsettled tails.
+/// A history of one partition without anomalies. It has overlapping sends of several producers, some of which fail or
+/// have an unknown outcome, consumers that seek, end offsets, a drain, and three replicas with unsettled tails.
 pub(super) fn clean(seed: u64) -> Vec<Operation> {
     let mut simulation = Simulation {
         random: SplitMix64::new(seed),
@@ -64,7 +64,8 @@ pub(super) fn clean(seed: u64) -> Vec<Operation> {
 }
 
 impl Simulation {
-    /// Sends a record. `fate` says whether it is acknowledged or unknown; with `None` chance decides, and it may also fail.
+    /// Sends a record. `fate` says whether it is acknowledged or unknown; with `None` chance decides, and it may also
+    /// fail.
     fn send(&mut self, fate: Option<bool>) {
         let process = self.random.below(PRODUCERS);
         let number = &mut self.numbers[process as usize];

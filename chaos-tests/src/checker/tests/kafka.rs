@@ -33,7 +33,8 @@ proptest! {
     }
 }
 
-/// A short history of a group: commits, reads of the committed offset, and members that begin, each 10 ns after the one before.
+/// A short history of a group: commits, reads of the committed offset, and members that begin, each 10 ns after the one
+/// before.
 #[derive(Clone, Copy)]
 enum Step {
     /// An acknowledged commit.

@@ -209,7 +209,8 @@ impl History {
         })
     }
 
-    /// Pairs of sends at adjacent offsets that overlap in time. With `same`, both are of one producer, otherwise of two.
+    /// Pairs of sends at adjacent offsets that overlap in time. With `same`, both are of one producer, otherwise of
+    /// two.
     fn overlapping(&self, sent: Vec<(Sent, Sent)>, same: bool) -> Vec<(Sent, Sent)> {
         let overlapping = |(one, two): &(Sent, Sent)| {
             (one.value.process == two.value.process) == same
@@ -385,7 +386,8 @@ impl History {
         }
     }
 
-    /// Adds a trim before the drain. If `is_done`, the drain does not return the records, and node 1 has deleted its entries.
+    /// Adds a trim before the drain. If `is_done`, the drain does not return the records, and node 1 has deleted its
+    /// entries.
     pub(super) fn trim(&mut self, before: u64, outcome: Outcome<u64>, is_done: bool) {
         let at = self.operations.iter().position(|operation| matches!(operation.call, Call::Drain { .. })).unwrap();
         let now = self.operations[at].invoked_ns - 500;

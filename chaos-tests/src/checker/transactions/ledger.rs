@@ -92,8 +92,8 @@ impl<'a> Ledger<'a> {
         self.transactions.push(Transaction { operation, call, is_aborted, is_seen: false, final_count: 0 });
     }
 
-    /// A coordinator knows only the last outcome of an id. If another producer with that id may have ended a transaction
-    /// before the retry of a commit, the rejection says nothing.
+    /// A coordinator knows only the last outcome of an id. If another producer with that id may have ended a
+    /// transaction before the retry of a commit, the rejection says nothing.
     fn excuse_rejections(&mut self) {
         let mut by_id: BTreeMap<u32, Vec<&Operation>> = BTreeMap::new();
         for transaction in &self.transactions {

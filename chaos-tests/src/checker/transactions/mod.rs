@@ -1,7 +1,7 @@
 //! Checks transactions. Unlike all other checks, these concern several partitions at once.
 //!
-//! Every transaction writes a record, and commits only after all of its records are acknowledged. So one with an unknown
-//! outcome has committed if and only if a reader of committed records has seen one of them.
+//! Every transaction writes a record, and commits only after all of its records are acknowledged. So one with an
+//! unknown outcome has committed if and only if a reader of committed records has seen one of them.
 
 mod graph;
 mod ledger;

@@ -1,4 +1,5 @@
-//! Checks each read separately: `aborted-read`, `open-read`, `lost-write`, `stale-end`, `stuck-reader`, and the offsets.
+//! Checks each read separately: `aborted-read`, `open-read`, `lost-write`, `stale-end`, `stuck-reader`, and the
+//! offsets.
 
 use std::collections::BTreeSet;
 

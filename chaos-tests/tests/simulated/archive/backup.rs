@@ -151,7 +151,8 @@ async fn damage_is_named_and_a_lost_mount_loses_nothing() {
     fs::remove_file(&newest).unwrap();
     source.point(ArchiveRequest::Now).await;
     assert_eq!(source.restore_topic("orders", "all", None).await.len(), 101, "the lost point was written again");
-    // The nodes may have noticed the damage above, and uploaded the records again. Then only the newer chunks are needed.
+    // The nodes may have noticed the damage above, and uploaded the records again. Then only the newer chunks are
+    // needed.
     let lost = source.objects("chunks");
     lost.iter().for_each(|chunk| fs::remove_file(chunk).unwrap());
     let error = source.client.restore_topic(request("orders", "copy")).await.unwrap_err().to_string();

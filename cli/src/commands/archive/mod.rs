@@ -154,7 +154,8 @@ pub(crate) async fn enable(
         let [before, after, grace] =
             [current.1, keep, current.1.min(Duration::from_millis(DAY_MS))].map(|time| lasting(milliseconds(time)));
         warn(&format!(
-            "the keep time is now {after} instead of {before}; points that are already older are deleted in {grace}, unless you raise --keep again"
+            "the keep time is now {after} instead of {before}; points that are already older are deleted in {grace}, \
+             unless you raise --keep again"
         ));
     }
     Ok(enabled)

@@ -1,4 +1,5 @@
-//! Reads an archive without a cluster. `quorate-node` does the work, because it has the settings and the code for the stores.
+//! Reads an archive without a cluster. `quorate-node` does the work, because it has the settings and the code for the
+//! stores.
 
 use std::{path::Path, process::Stdio};
 
@@ -17,7 +18,8 @@ use crate::{
 
 #[derive(Debug, Args)]
 pub(crate) struct FromArg {
-    /// Read this directory or s3:// URL instead of asking the cluster; needs quorate-node, and for a bucket its QUORATE_ARCHIVE__ variables
+    /// Read this directory or s3:// URL instead of asking the cluster; needs quorate-node, and for a bucket its
+    /// QUORATE_ARCHIVE__ variables
     #[arg(long, value_name = "URL")]
     pub(super) from: Option<String>,
 }

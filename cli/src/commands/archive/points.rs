@@ -49,7 +49,8 @@ pub(super) async fn run(context: &Context, PointsArgs { topic, from }: PointsArg
     }
     if let Some(topic) = topic.filter(|_| periods.is_empty()) {
         return Err(Failure::message(format!(
-            "the archive has no topic {topic}, it may have expired or have archive=false; omit the name to see the deleted topics"
+            "the archive has no topic {topic}, it may have expired or have archive=false; omit the name to see the \
+             deleted topics"
         )));
     }
     for damage in periods.iter().filter_map(|period| period.damage.as_ref()) {

@@ -99,7 +99,8 @@ pub(crate) async fn wait_for_restores(
             match conditions.find(|found| found.stops_restore(topic)) {
                 Some(found) if was_failing => {
                     return Failure::message(format!(
-                        "the restore is not complete: {}; it continues once that is fixed, or delete the topic and restore another point",
+                        "the restore is not complete: {}; it continues once that is fixed, or delete the topic and \
+                         restore another point",
                         found.message
                     ));
                 }

@@ -76,7 +76,8 @@ async fn measure(
             return Ok(());
         }
         Err(Failure::message(format!(
-            "topic {} has {records} records, too few for this benchmark, fill it with `quorate bench produce --topic {}`",
+            "topic {} has {records} records, too few for this benchmark, fill it with `quorate bench produce --topic \
+             {}`",
             info.name, info.name
         )))
     };

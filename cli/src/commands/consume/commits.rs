@@ -5,8 +5,8 @@ use quorate::{Client, Error, GroupConsumer, Name, SkipCause, SkippedRecords, Top
 use crate::commands::group::last_argument;
 use crate::error::{Failure, warn_of_incomplete};
 
-/// Fails if the group would skip future records of the topic, or if all its unread records of a partition were deleted. Warns if it
-/// skips some that have arrived since its commit.
+/// Fails if the group would skip future records of the topic, or if all its unread records of a partition were deleted.
+/// Warns if it skips some that have arrived since its commit.
 pub(crate) async fn check(client: &Client, group: &Name, topic: &TopicInfo) -> Result<(), Failure> {
     let name = &topic.name;
     for SkippedRecords { partition, offsets, cause, .. } in client.skipped_records(group, topic).await? {
@@ -14,7 +14,8 @@ pub(crate) async fn check(client: &Client, group: &Name, topic: &TopicInfo) -> R
         let end = offsets.end;
         if cause == SkipCause::Deleted {
             let why = format!(
-                "cannot read partition {partition} of topic {name} at offset {first}: the records before {end} were deleted"
+                "cannot read partition {partition} of topic {name} at offset {first}: the records before {end} were \
+                 deleted"
             );
             return Err(Failure::message(with_remedy(&why, group, name, partition, end)));
         }

@@ -143,7 +143,8 @@ impl GroupRead<'_> {
         Ok(())
     }
 
-    /// Handles the `error` of a poll. Succeeds if unreadable records caused it, and they are skipped or lie past the end.
+    /// Handles the `error` of a poll. Succeeds if unreadable records caused it, and they are skipped or lie past the
+    /// end.
     async fn skip_unreadable(
         &self,
         error: quorate::Error,

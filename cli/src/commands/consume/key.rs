@@ -14,8 +14,8 @@ pub(crate) fn warn_of_scan(topic: &TopicInfo) {
     match topic.config.partitions {
         1 => warn(&format!("topic {name} has no key index, so it is scanned; {remedy} makes this faster")),
         _ => warn_of_incomplete(&format!(
-            "topic {name} has no key index, so only the key's partition under the default partitioner is scanned; search all with \
-             `quorate table {name} KEY`, or run {remedy}"
+            "topic {name} has no key index, so only the key's partition under the default partitioner is scanned; \
+             search all with `quorate table {name} KEY`, or run {remedy}"
         )),
     }
 }
@@ -48,7 +48,8 @@ pub(super) async fn open(
         From::Last => look_up(OffsetQuery::Last).await,
         From::AtTime(ms) => look_up(OffsetQuery::AtTime { ms }).await,
         From::Newest(count) => Err(Failure::Usage(format!(
-            "{flag} -{count} cannot be combined with --key, give an offset or a time, or print the last record with `quorate get {} KEY`",
+            "{flag} -{count} cannot be combined with --key, give an offset or a time, or print the last record with \
+             `quorate get {} KEY`",
             topic.name
         ))),
     };

@@ -179,7 +179,8 @@ pub(crate) async fn run(context: &Context, mut args: ConsumeArgs) -> Result<(), 
     if let (Some(From::AtTime(until)), TimeKind::Timestamp) = (args.until, by) {
         match (&args.group, args.from) {
             (Some(_), _) => warn_of_incomplete(
-                "a group stops at the first timestamp after --until, although earlier ones may follow, and prints all records up to there; omit --group to get exactly the range",
+                "a group stops at the first timestamp after --until, although earlier ones may follow, and prints all \
+                 records up to there; omit --group to get exactly the range",
             ),
             (None, From::AtTime(from)) => ends.window = Some(from..until),
             (None, _) => ends.window = Some(i64::MIN..until),

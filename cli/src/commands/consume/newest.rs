@@ -34,7 +34,8 @@ pub(super) async fn find(
              select one with --partition"
         )),
         NewestError::TooManyWithGaps => Failure::message(format!(
-            "cannot count the last {count} records of a compacted or transactional topic, request fewer or use an offset or a time"
+            "cannot count the last {count} records of a compacted or transactional topic, request fewer or use an \
+             offset or a time"
         )),
     })
 }

@@ -74,7 +74,8 @@ pub(crate) async fn run(context: &Context, command: GroupCommand) -> Result<(), 
     }
 }
 
-/// Has the cluster deny a user who may not manage the group. The lookups before a change would ask only for the permission to read it.
+/// Has the cluster deny a user who may not manage the group. The lookups before a change would ask only for the
+/// permission to read it.
 async fn require_manage(client: &Client, group: &Name) -> Result<(), quorate::Error> {
     let wanted = Grant::Groups(GroupRight::Manage, NamePattern::Exactly(group.clone()));
     if client.own_rights().await.is_ok_and(|rights| !rights.hold(&wanted)) {

@@ -85,7 +85,8 @@ pub(crate) async fn run(context: &Context, args: ResetArgs) -> Result<(), Failur
         planned.map_err(|error| match error {
             ResetError::Lookup(error) => error.into(),
             ResetError::OutOfRange { partition, offset, first, end } => Failure::message(format!(
-                "{not_done}, offset {offset} is out of range for partition {partition}, use an offset between {first} and {end} or select partitions with --partition"
+                "{not_done}, offset {offset} is out of range for partition {partition}, use an offset between {first} \
+                 and {end} or select partitions with --partition"
             )),
         })
     };

@@ -150,8 +150,8 @@ pub(crate) async fn run(context: &Context, args: StartArgs) -> Result<(), Failur
         Ok(owner)
     } => formed,
             interrupted = interrupted() => {
-                interrupted.and_then(|()| Err(Failure::message("interrupted before the cluster had formed, its nodes were \
-                    stopped")))
+                interrupted.and_then(|()| Err(Failure::message("interrupted before the cluster had formed, its nodes \
+                     were stopped")))
             }
         };
     let owner = match formed {
@@ -208,7 +208,8 @@ async fn wait_for_restore(context: &Context, dir: &LocalDir, cluster: &LocalClus
     if cluster.context.is_none() && !client.security().await?.is_open {
         let dir_flag = dir.flag();
         note(&format!(
-            "to log in to the restored cluster, run `quorate local stop{dir_flag}` and `quorate local start{dir_flag} --secure --detach`"
+            "to log in to the restored cluster, run `quorate local stop{dir_flag}` and `quorate local start{dir_flag} \
+             --secure --detach`"
         ));
     }
     tokio::select! {

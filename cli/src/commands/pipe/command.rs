@@ -201,7 +201,8 @@ fn buffered(pipe: &PipeReader) -> io::Result<usize> {
     Ok(usize::try_from(rustix::io::ioctl_fionread(pipe)?).unwrap_or(usize::MAX))
 }
 
-/// With the default of 64 KiB, two processes wake each other dozens of times per batch. A user's quota may prevent a change.
+/// With the default of 64 KiB, two processes wake each other dozens of times per batch. A user's quota may prevent a
+/// change.
 #[cfg(target_os = "linux")]
 fn enlarge(pipe: impl std::os::fd::AsFd, bytes: usize) {
     _ = rustix::pipe::fcntl_setpipe_size(pipe, bytes.clamp(64 << 10, 1 << 20));

@@ -2,7 +2,8 @@
 //!
 //! * `worker.rs` polls and commits, and reports the numbers of `counts.rs`.
 //! * `processor.rs` filters a batch and handles failures, with the batch sizes of `sizing.rs`.
-//! * `transform.rs` turns records into results, `command.rs` runs the user's command, and `target.rs` checks the results.
+//! * `transform.rs` turns records into results, `command.rs` runs the user's command, and `target.rs` checks the
+//!   results.
 
 mod command;
 mod counts;

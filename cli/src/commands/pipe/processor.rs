@@ -105,7 +105,8 @@ impl<'a> Processor<'a> {
         }
     }
 
-    /// Runs the command on the first records. Returns the number of those that are done, which is 0 if it must try fewer.
+    /// Runs the command on the first records. Returns the number of those that are done, which is 0 if it must try
+    /// fewer.
     async fn step(&mut self, left: &[&ConsumedRecord], output: &mut Output) -> Result<usize, String> {
         let part = &left[..self.size.next(output.partition, left.iter().map(|consumed| consumed.offset))];
         let error = match self.run(part).await {
@@ -162,8 +163,8 @@ impl<'a> Processor<'a> {
         Ok(results)
     }
 
-    /// Fails if the command, and not the first of these records, is the cause of its error. A misspelled script would otherwise
-    /// turn a whole topic into dead letters.
+    /// Fails if the command, and not the first of these records, is the cause of its error. A misspelled script would
+    /// otherwise turn a whole topic into dead letters.
     async fn require_working_command(&mut self, left: &[&ConsumedRecord], error: &BatchError) -> Result<(), String> {
         let first = left[0];
         let is_sampled =
@@ -174,7 +175,8 @@ impl<'a> Processor<'a> {
         self.sampled = Some((first.partition, left[left.len() - 1].offset));
         let candidates = Vec::from_iter(left.iter().filter(|consumed| !self.transform.is_copied(&consumed.record)));
         let count = candidates.len().min(SAMPLE_RECORDS);
-        // The sample ends with the newest record, so a pipe that has stopped for invalid records continues after a valid one.
+        // The sample ends with the newest record, so a pipe that has stopped for invalid records continues after a
+        // valid one.
         for number in (1..count).rev() {
             if self.run(&[candidates[number * (candidates.len() - 1) / (count - 1)]]).await.is_ok() {
                 return Ok(());

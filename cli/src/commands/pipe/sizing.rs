@@ -50,7 +50,8 @@ impl BatchSize {
         self.suspects.insert(partition, last);
     }
 
-    /// Begins again with one record. Halving could take a dozen further timeouts, or a dozen runs for each of many failing records.
+    /// Begins again with one record. Halving could take a dozen further timeouts, or a dozen runs for each of many
+    /// failing records.
     pub(super) fn restart(&mut self) {
         self.records = 1;
     }

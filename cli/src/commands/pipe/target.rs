@@ -16,8 +16,8 @@ const HEADER_OVERHEAD: usize = 2;
 /// The timestamp of a record that has none.
 pub(super) const NO_TIMESTAMP: i64 = -1;
 
-/// A topic that a pipe writes. Its checks reject what would abort the transaction, while the record that has caused it is
-/// still known.
+/// A topic that a pipe writes. Its checks reject what would abort the transaction, while the record that has caused it
+/// is still known.
 pub(super) struct Target {
     pub(super) name: TopicName,
     pub(super) is_compacted: bool,
@@ -67,7 +67,8 @@ impl Target {
     pub(super) fn check(&self, result: &Record) -> Result<(), BatchError> {
         if self.is_compacted && result.key.is_none() {
             return Err(ErrorKind::Rejected.because(format!(
-                "a result has no key, which the compacted topic {} requires (--keep-keys, --each and --format json keep keys)",
+                "a result has no key, which the compacted topic {} requires (--keep-keys, --each and --format json \
+                 keep keys)",
                 self.name
             )));
         }

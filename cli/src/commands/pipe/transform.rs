@@ -79,7 +79,8 @@ impl Transform<'_> {
         let expected = sources.clone().filter(|source| !self.is_copied(source)).count();
         if printed.len() != expected {
             return Err(ErrorKind::Rejected.because(format!(
-                "the command printed {} lines for {expected}, but --keep-keys needs one for each (--each allows any number)",
+                "the command printed {} lines for {expected}, but --keep-keys needs one for each (--each allows any \
+                 number)",
                 printed.len()
             )));
         }

@@ -1,6 +1,7 @@
 //! The loop of a pipe: process batches, then write their results and offsets in one transaction.
 //!
-//! No transaction is open while a command runs, so its timeout can be short. After an abort, the member returns to the committed offsets.
+//! No transaction is open while a command runs, so its timeout can be short. After an abort, the member returns to the
+//! committed offsets.
 
 use std::collections::BTreeMap;
 use std::pin::pin;

@@ -1,4 +1,5 @@
-//! `quorate produce --if-new`, `--if-version` and `--if-last-offset`: appends the whole input if its key has not changed.
+//! `quorate produce --if-new`, `--if-version` and `--if-last-offset`: appends the whole input if its key has not
+//! changed.
 
 use std::time::Instant;
 

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use quorate::ProducerRecord;
 use quorate_views::{RecordJsonError, parse_record};
 
-/// The maximum ratio of a line to its record. JSON expands a record most if it consists of empty headers, by a factor of
-/// 12.
+/// The maximum ratio of a line to its record. JSON expands a record most if it consists of empty headers, by a factor
+/// of 12.
 pub(super) const EXPANSION_MAX: usize = 16;
 
 /// Parses one line. A record without a timestamp gets `now_ms`.

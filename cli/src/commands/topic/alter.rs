@@ -133,8 +133,8 @@ pub(crate) async fn run(context: &Context, args: AlterArgs) -> Result<(), Failur
     let has_limits = after.config.retention_time.is_some() || after.config.retention_bytes.is_some();
     if args.protected && options.has_retention() && has_limits {
         warn(&format!(
-            "topic {name} has retention limits, which still delete records; to keep all records, run `quorate topic alter \
-             {name} --retention-time unlimited --retention-size unlimited`"
+            "topic {name} has retention limits, which still delete records; to keep all records, run `quorate topic \
+             alter {name} --retention-time unlimited --retention-size unlimited`"
         ));
     }
     let altered = AlteredView::with_options(&after, &options, done);

@@ -64,7 +64,8 @@ pub(crate) struct CreateArgs {
     /// How long records are retained [default: 7d; unlimited if compacted, indexed, protected or tiered]
     #[arg(long, value_name = "DURATION|unlimited", value_parser = args::duration_limit)]
     retention_time: Option<Limit<Duration>>,
-    /// How much data each replica of a partition retains [default: 10GiB; unlimited if compacted, indexed, protected or tiered]
+    /// How much data each replica of a partition retains [default: 10GiB; unlimited if compacted, indexed, protected or
+    /// tiered]
     #[arg(long, value_name = "SIZE|unlimited", value_parser = args::size_limit)]
     retention_size: Option<Limit<ByteSize>>,
     #[command(flatten)]

@@ -39,7 +39,8 @@ pub(super) async fn back_up(client: &Client, name: &TopicName, yes: bool, not_do
         return Ok(());
     }
     warn(&format!(
-        "the backup may lack records of topic {name}, so a restore may not bring them back; see `quorate archive status`"
+        "the backup may lack records of topic {name}, so a restore may not bring them back; see `quorate archive \
+         status`"
     ));
     if yes { Ok(()) } else { confirm::ask("Delete them anyway?", not_done) }
 }

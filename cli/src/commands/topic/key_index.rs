@@ -76,10 +76,10 @@ pub(super) async fn wait(context: &Context, client: &Client, topic: &TopicInfo, 
                 let reset = TopicAlteration::default().options(&TopicOptionChanges::new().reset(INDEX_KEYS));
                 context.renewed().within("removing the key index", client.alter_topic(name, &reset)).await?;
                 return Err(Failure::message(format!(
-                    "cannot index topic {name}, the key \"{}\" at offset {offset} of partition {partition} is not in the \
-                     partition of the default partitioner; the index was removed and any other changes were kept, copy the \
-                     records to a new topic with --index-keys in the order of their timestamps, with `quorate consume {name} --format json \
-                     | sort -s -t: -k5,5n | quorate produce NEW --format json`",
+                    "cannot index topic {name}, the key \"{}\" at offset {offset} of partition {partition} is not in \
+                     the partition of the default partitioner; the index was removed and any other changes were kept, \
+                     copy the records to a new topic with --index-keys in the order of their timestamps, with `quorate \
+                     consume {name} --format json | sort -s -t: -k5,5n | quorate produce NEW --format json`",
                     String::from_utf8_lossy(&key)
                 )));
             }

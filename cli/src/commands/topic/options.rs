@@ -52,7 +52,8 @@ pub(super) fn policy_suffix(options: &BTreeMap<String, String>) -> String {
         + flag(REMOTE_STORAGE_ENABLE, ", tiered")
 }
 
-/// Warns of contradictory settings, and says what the topic deletes. `time` and `size` are true if the command had that retention flag.
+/// Warns of contradictory settings, and says what the topic deletes. `time` and `size` are true if the command had that
+/// retention flag.
 pub(super) fn explain(
     context: &Context,
     topic: &TopicInfo,

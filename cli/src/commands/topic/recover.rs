@@ -87,8 +87,8 @@ pub(crate) async fn run(context: &Context, args: RecoverArgs) -> Result<(), Fail
     decided?;
     if args.accept_data_loss && lost > 0 {
         return Err(Failure::message(format!(
-            "{lost} partitions of topic {name} have no replica left, start a node that has one; only if all of them are \
-             permanently lost, delete the topic, which also deletes the records of its other partitions"
+            "{lost} partitions of topic {name} have no replica left, start a node that has one; only if all of them \
+             are permanently lost, delete the topic, which also deletes the records of its other partitions"
         )));
     }
     Ok(())
@@ -125,7 +125,8 @@ async fn warn_if_archived(context: &Context, client: &Client, name: &TopicName, 
             archived.filter(|end| **end > survivors.first().map_or(0, |survivor| survivor.log_end_offset))
         {
             warn(&format!(
-                "the archive has more of partition {partition}, up to offset {end}; to get these records, run `quorate topic restore {name} --to {} --partial --as NEW_NAME` before that point expires",
+                "the archive has more of partition {partition}, up to offset {end}; to get these records, run `quorate \
+                 topic restore {name} --to {} --partial --as NEW_NAME` before that point expires",
                 moment::format(plan.time_ms)
             ));
         }
@@ -221,8 +222,9 @@ impl View for RecoveryPlanView {
                     if *damaged {
                         _ = writeln!(
                             text,
-                            "  its log is corrupt or incomplete: the affected records are also lost, and the log of node \
-                                {node} names them; if it is corrupt, it remains the only replica until they are trimmed"
+                            "  its log is corrupt or incomplete: the affected records are also lost, and the log of \
+                             node {node} names them; if it is corrupt, it remains the only replica until they are \
+                             trimmed"
                         );
                     }
                     for other in others {

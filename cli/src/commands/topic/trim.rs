@@ -95,7 +95,8 @@ pub(crate) async fn run(context: &Context, args: TrimArgs) -> Result<(), Failure
     let has_gaps = context.within("fetching the topic", client.topic_options(&info)).await?.is_compacted();
     if has_gaps && before > first {
         warn(&format!(
-            "topic {topic} is compacted, so a trim also deletes the current values of keys that were last written before {before}"
+            "topic {topic} is compacted, so a trim also deletes the current values of keys that were last written \
+             before {before}"
         ));
     }
     if !yes && before > first {

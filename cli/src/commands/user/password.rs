@@ -44,7 +44,8 @@ pub(crate) async fn run(context: &Context, args: PasswordArgs) -> Result<(), Fai
     let set = set?;
     if is_own {
         note(
-            "Use the new password from now on. To update a saved context, run `quorate context add NAME HOST:PORT --login USER`.",
+            "Use the new password from now on. To update a saved context, run `quorate context add NAME HOST:PORT \
+             --login USER`.",
         );
     }
     context.show(&PasswordView::new(&user, &set, &password))

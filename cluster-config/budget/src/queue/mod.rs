@@ -20,8 +20,8 @@ const TURN_COST: u32 = 4;
 /// The maximum number of sources whose waiting work one [`Sample`] lists.
 const SOURCES_MAX: usize = 1024;
 
-/// The sender and the target of work. Origins have equal shares, then the connections of an origin, then the topics of a
-/// connection. The work of one flow is admitted in order.
+/// The sender and the target of work. Origins have equal shares, then the connections of an origin, then the topics of
+/// a connection. The work of one flow is admitted in order.
 #[derive(Clone, Copy, Debug)]
 pub struct Flow {
     /// The user or the address.
@@ -92,8 +92,8 @@ impl FairQueue {
         Arc::new(Self { state: Mutex::new(state), busy_from, became_busy: Notify::new() })
     }
 
-    /// Admits work, or queues it. It costs 4 more than its `size`. The last work that is admitted may exceed the window,
-    /// so no size is too large.
+    /// Admits work, or queues it. It costs 4 more than its `size`. The last work that is admitted may exceed the
+    /// window, so no size is too large.
     pub fn enter(self: &Arc<Self>, flow: Flow, size: u32) -> Ticket {
         let since = Instant::now();
         let mut state = self.state.lock();

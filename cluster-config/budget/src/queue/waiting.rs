@@ -1,7 +1,7 @@
 //! The work that waits in a fair queue.
 //!
-//! Batches that reach a partition together share its write, its sync and its messages, and need a fraction of the CPU time
-//! of single ones. A turn therefore also admits the small batches that wait for the same partition: the *riders*.
+//! Batches that reach a partition together share its write, its sync and its messages, and need a fraction of the CPU
+//! time of single ones. A turn therefore also admits the small batches that wait for the same partition: the *riders*.
 
 use std::{
     collections::{HashMap, VecDeque},

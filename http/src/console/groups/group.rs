@@ -117,7 +117,8 @@ fn members(group: &GroupInfo) -> Markup {
     html! {
         section {
             h2 { "Members" }
-            @if group.members.is_empty() { p.note { "The group has no active members. Its committed offsets are retained." } }
+            @if group.members.is_empty() { p.note { "The group has no active members. Its committed offsets are \
+                 retained." } }
             @else {
                 div.scroll tabindex="0" {
                     table {

@@ -1,7 +1,7 @@
 //! A per-user cache of consumer group lag, for group lists.
 //!
-//! A refresh costs up to two requests per group, so a user's pages share the result and it is refreshed only on demand. It
-//! uses the end offsets that nodes last reported; the page of a single group queries the leaders instead.
+//! A refresh costs up to two requests per group, so a user's pages share the result and it is refreshed only on demand.
+//! It uses the end offsets that nodes last reported; the page of a single group queries the leaders instead.
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},

@@ -45,7 +45,8 @@ async fn content(shared: &Shared, caller: &Caller, fields: &Fields) -> Result<Ma
         div #groups data-live {
             @if rows.is_empty() {
                 p.note {
-                    "No consumer group that you can see has committed an offset yet. Consumers that share the partitions of a topic form a group: "
+                    "No consumer group that you can see has committed an offset yet. Consumers that share the \
+                     partitions of a topic form a group: "
                     code { "quorate consume TOPIC --group NAME" } "."
                 }
             } @else {

@@ -30,7 +30,8 @@ async fn page(caller: &Caller, group: &str, fields: &Fields) -> Result<Response,
     let title = format!("Reset group {}", group.name);
     if group.state != GroupState::Empty {
         let content = html! {
-            p.problem role="alert" { "The group has active members, which would continue from their current offsets. Stop them first." }
+            p.problem role="alert" { "The group has active members, which would continue from their current offsets. \
+                 Stop them first." }
             p { a href=(address(&group.name)) { "Back to the group" } }
         };
         return Ok(layout::page(caller, Section::Groups, &title, content));
@@ -102,7 +103,8 @@ async fn offsets_wanted(caller: &Caller, topic: &str, fields: &Fields) -> Result
     let offsets = planned.await.map_err(|error| match error {
         ResetError::Lookup(why) => Problem::not_ready(why),
         ResetError::OutOfRange { partition, offset, first, end } => Problem::malformed(format!(
-            "offset {offset} is out of range for partition {partition}: enter an offset between {first} and {end}, or select a single partition"
+            "offset {offset} is out of range for partition {partition}: enter an offset between {first} and {end}, or \
+             select a single partition"
         )),
     })?;
     Ok((topic, offsets))

@@ -39,7 +39,8 @@ pub(super) fn form(topic: &TopicInfo, fields: &Fields, may_write: bool) -> Marku
                     label {
                         span { "Conditions, one per line" }
                         textarea.short name="where" placeholder="value.user.name=alice" spellcheck="false" { (fields.get("where")) }
-                        small { "Compare key, header.NAME or value.FIELD with =, !=, < or >, or search it with =~ and a regular expression." }
+                        small { "Compare key, header.NAME or value.FIELD with =, !=, < or >, or search it with =~ and \
+                             a regular expression." }
                     }
                     @for (name, label, example) in INPUTS {
                         label { span { (label) } input name=(name) value=[fields.raw(name)] placeholder=(example) autocomplete="off" spellcheck="false"; }
@@ -54,12 +55,18 @@ pub(super) fn form(topic: &TopicInfo, fields: &Fields, may_write: bool) -> Marku
                 dt { code { "42" } } dd { "the record at this offset, and the following records" }
                 dt { code { "3@42" } } dd { "the same in partition 3" }
                 dt { code { "@-10m" } } dd { "records from the last ten minutes, oldest first" }
-                dt { code { "2026-01-31 12:00" } } dd { "records at or after this time, in UTC unless an offset such as +01:00 follows" }
-                dt { "Record timestamp" } dd { "times refer to the timestamp that the producer set, which the table shows (default)" }
-                dt { "Arrival time" } dd { "times refer to when the leader received the record, which is the default of the CLI and the HTTP API" }
-                dt { code { "key:order-17" } } dd { "the history of this key, newest first, and its current value if the topic is indexed or compacted" }
-                dt { code { "paid" } } dd { "records that contain this text in their value, key or headers, newest first" }
-                dt { code { "value.total>100" } } dd { "records that meet this condition on a part of a JSON value, or on header.NAME" }
+                dt { code { "2026-01-31 12:00" } } dd { "records at or after this time, in UTC unless an offset such \
+                     as +01:00 follows" }
+                dt { "Record timestamp" } dd { "times refer to the timestamp that the producer set, which the table \
+                     shows (default)" }
+                dt { "Arrival time" } dd { "times refer to when the leader received the record, which is the default \
+                     of the CLI and the HTTP API" }
+                dt { code { "key:order-17" } } dd { "the history of this key, newest first, and its current value if \
+                     the topic is indexed or compacted" }
+                dt { code { "paid" } } dd { "records that contain this text in their value, key or headers, newest \
+                     first" }
+                dt { code { "value.total>100" } } dd { "records that meet this condition on a part of a JSON value, or \
+                     on header.NAME" }
                 dt { code { "\"42\"" } } dd { "quoted input is always searched as text" }
             }
         }

@@ -33,7 +33,8 @@ pub(super) async fn current(caller: &Caller, topic: &TopicInfo, key: &Bytes) -> 
                 },
                 Ok(Ok(None)) => p { "The key has no record in its partition." },
                 Ok(Err(problem)) => p.problem { (text(&problem.detail)) },
-                Err(_) => p.note { "It cannot be read now: an open transaction holds it back, or the search takes too long." },
+                Err(_) => p.note { "It cannot be read now: an open transaction holds it back, or the search takes too \
+                     long." },
             }
         }
         h2 { "History" }

@@ -154,7 +154,8 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
         (current)
         @if let Search::Offset { offset, .. } = request.search {
             @if is_first_page && !is_search && !is_one_place && is_removed(offset, &found) {
-                p.note { "The record at offset " (number(offset)) " was removed by compaction, was aborted, or is the end of a transaction." }
+                p.note { "The record at offset " (number(offset)) " was removed by compaction, was aborted, or is the \
+                     end of a transaction." }
             }
         }
         @if let Some(first) = open.first() {
@@ -272,7 +273,8 @@ fn of_key(topic: &TopicInfo, request: &Request<'_>) -> Markup {
         p.note {
             "Quorate's producers and the Java client send this key to partition " (request.partition.unwrap_or_default())
             ", so only that one is searched. " a href=(in_all) { "Search all " (number(topic.config.partitions.into())) }
-            " if partitions were added to the topic, or if a producer uses another partitioner, as librdkafka and Sarama do by default."
+            " if partitions were added to the topic, or if a producer uses another partitioner, as librdkafka and \
+             Sarama do by default."
         }
     }
 }

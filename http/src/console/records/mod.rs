@@ -1,7 +1,7 @@
 //! Console pages for records: listing, search, record details, and the form that writes a record.
 //!
-//! * `form.rs` renders the search form, `request.rs` reads it, and `search.rs` parses its search box. `plan.rs` selects the ranges
-//!   to scan, `scan.rs` reads them within a page's time limit, `filter.rs` selects their records, and
+//! * `form.rs` renders the search form, `request.rs` reads it, and `search.rs` parses its search box. `plan.rs` selects
+//!   the ranges to scan, `scan.rs` reads them within a page's time limit, `filter.rs` selects their records, and
 //!   `lane.rs` merges the records of several partitions.
 //! * `cursor.rs` holds the progress of a search. It is part of the next page's URL, so the node keeps no state.
 //! * `row.rs` and `preview.rs` render a record as a table row, `record.rs` and `value.rs` render it in full, and

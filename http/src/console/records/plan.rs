@@ -248,7 +248,8 @@ pub(in crate::console) async fn offset_in_time(
     match tokio::time::timeout(ANSWER_TIME, lookup).await {
         Ok(answer) => answer.map_err(|error| error.to_string()),
         Err(_) if matches!((query, by), (OffsetQuery::AtTime { .. }, TimeKind::Timestamp)) => Err(format!(
-            "no leader finished the lookup by timestamp within {ANSWER_TIME:?}: reload the page to continue it, or select the arrival time"
+            "no leader finished the lookup by timestamp within {ANSWER_TIME:?}: reload the page to continue it, or \
+             select the arrival time"
         )),
         Err(_) => Err(format!("no leader responded within {ANSWER_TIME:?}")),
     }

@@ -68,7 +68,8 @@ pub(super) async fn show(
                     return Err(problem);
                 }
                 return Err(unknown_record(format!(
-                    "record {partition}@{offset} does not exist yet: it is at the end of partition {partition} of topic {}",
+                    "record {partition}@{offset} does not exist yet: it is at the end of partition {partition} of \
+                     topic {}",
                     topic.name
                 )));
             }

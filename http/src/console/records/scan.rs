@@ -214,7 +214,8 @@ impl Scan<'_> {
             self.throttle.pay(looked.bytes - bytes_before).await;
             if looked.is_too_slow() {
                 return Err(format!(
-                    "the filter takes too long for the records up to offset {}; simplify it, or use quorate consume, which has no time limit",
+                    "the filter takes too long for the records up to offset {}; simplify it, or use quorate consume, \
+                     which has no time limit",
                     looked.at.end - 1
                 ));
             }

@@ -46,7 +46,8 @@ pub(super) async fn section(
                 @match states {
                     Ok(Ok(states)) => (table(part.rows(&states))),
                     Ok(Err(error)) => p.problem { (text(&error.to_string())) },
-                    Err(_) => p.problem { "The state of compaction is unknown, because not all partition leaders have responded." },
+                    Err(_) => p.problem { "The state of compaction is unknown, because not all partition leaders have \
+                         responded." },
                 }
             }
         }

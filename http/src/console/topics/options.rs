@@ -44,7 +44,8 @@ fn lines(field: &str) -> Result<BTreeSet<(&str, &str)>, String> {
     pairs.collect::<Option<_>>().ok_or_else(|| "Options: enter one NAME=VALUE per line".to_owned())
 }
 
-/// Returns the configuration and the options that result from the other fields, `wanted`, and from the changes of options.
+/// Returns the configuration and the options that result from the other fields, `wanted`, and from the changes of
+/// options.
 pub(super) fn result(
     (before, options): (&TopicConfig, &TopicOptions),
     wanted: &TopicConfig,
@@ -75,7 +76,8 @@ pub(super) fn input(fields: &Fields, options: &TopicOptions) -> Markup {
         label {
             span { "Options" }
             textarea.short name=(FIELD) rows="4" autocapitalize="off" spellcheck="false" { "\n" (fields.raw(FIELD).unwrap_or(&current)) }
-            small { "Kafka's topic configs, one per line, such as max.message.bytes=1048576. Remove a line to reset its option." }
+            small { "Kafka's topic configs, one per line, such as max.message.bytes=1048576. Remove a line to reset \
+                 its option." }
         }
     }
 }

@@ -58,7 +58,8 @@ pub(super) fn input(fields: &Fields, options: &TopicOptions) -> Markup {
                     option value=(value) selected[value == selected] { (label) }
                 }
             }
-            small { "Delete applies the retention time and size. Compact keeps the last record of each key, and requires keys." }
+            small { "Delete applies the retention time and size. Compact keeps the last record of each key, and \
+                 requires keys." }
         }
     }
 }

@@ -83,8 +83,8 @@ fn alteration(before: &TopicConfig, wanted: &TopicConfig) -> TopicAlteration {
     alteration
 }
 
-/// Returns a confirmation with the amount of data affected if the change reduces retention, enables compaction, or moves
-/// the keys of a compacted topic.
+/// Returns a confirmation with the amount of data affected if the change reduces retention, enables compaction, or
+/// moves the keys of a compacted topic.
 async fn danger(
     caller: &Caller,
     (topic, options): (&TopicInfo, &TopicOptions),
@@ -124,10 +124,12 @@ async fn danger(
         action: format!("{action} {}", topic.name),
         consequences: html! {
             @if moves_keys {
-                p { "Keys move to other partitions. Their earlier records stay in the old partition, where neither a new record nor a tombstone removes them." }
+                p { "Keys move to other partitions. Their earlier records stay in the old partition, where neither a \
+                     new record nor a tombstone removes them." }
             }
             @if compacts {
-                p { "Compaction permanently deletes all but the last record of each key. New records without a key will be rejected." }
+                p { "Compaction permanently deletes all but the last record of each key. New records without a key \
+                     will be rejected." }
             }
             @if reduces {
                 p { "Old records will be permanently deleted within minutes." }
@@ -180,7 +182,8 @@ fn content(
             form.fields method="post" action=(format!("{}/settings", address(&topic.name))) {
                 (config::as_they_were(fields, config))
                 (config::inputs(fields, config))
-                p.muted { "After partitions are added, a key may map to a different partition, so order is not preserved between its old and new records." }
+                p.muted { "After partitions are added, a key may map to a different partition, so order is not \
+                     preserved between its old and new records." }
                 (options::input(fields, options))
                 p.actions { button { "Save" } }
             }

@@ -1,10 +1,11 @@
 //! LZ4 in its frame format, with independent blocks. (Kafka's Java client rejects linked blocks, too.)
 //!
-//! `lz4_flex` writes the frames and decompresses the blocks, but this module parses the frames. The frame decoder of `lz4_flex`
-//! allocates the block size that a frame claims (4 MiB and more for a batch of a hundred bytes), accepts a frame without an end,
-//! and can panic on frames with linked blocks.
+//! `lz4_flex` writes the frames and decompresses the blocks, but this module parses the frames. The frame decoder of
+//! `lz4_flex` allocates the block size that a frame claims (4 MiB and more for a batch of a hundred bytes), accepts a
+//! frame without an end, and can panic on frames with linked blocks.
 //!
-//! Readers skip the frame's checksums: the batch's CRC has covered every byte. New batches need correct ones, for Kafka's clients.
+//! Readers skip the frame's checksums: the batch's CRC has covered every byte. New batches need correct ones, for
+//! Kafka's clients.
 //!
 //! Format: <https://github.com/lz4/lz4/blob/dev/doc/lz4_Frame_format.md>
 

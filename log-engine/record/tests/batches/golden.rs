@@ -1,5 +1,5 @@
-//! A batch written byte by byte from the description of Kafka's format. So the test does not depend on our own encoder. A separate,
-//! bitwise implementation of CRC-32C computed the CRC.
+//! A batch written byte by byte from the description of Kafka's format. So the test does not depend on our own encoder.
+//! A separate, bitwise implementation of CRC-32C computed the CRC.
 //!
 //! Format: <https://kafka.apache.org/documentation/#recordbatch>
 

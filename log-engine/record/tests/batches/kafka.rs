@@ -160,7 +160,8 @@ fn decompressed_by_kafka(batch: &Bytes, compression: Compression) -> Bytes {
     }
 }
 
-/// All headers of all records, in order. Also checks that no bytes are left over. The map of `kafka-protocol` cannot show this.
+/// All headers of all records, in order. Also checks that no bytes are left over. The map of `kafka-protocol` cannot
+/// show this.
 fn headers_on_the_wire(mut records: Bytes) -> Vec<Vec<Header>> {
     fn varint(bytes: &mut Bytes) -> i64 {
         let mut raw = 0u64;

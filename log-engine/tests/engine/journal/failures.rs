@@ -99,7 +99,8 @@ fn what_is_written_during_a_background_sync_that_fails_is_not_acknowledged() {
     let failed = node.disk.inject(syncs_of(0).nth(0), Fault::Broken);
     // The fourth entry begins the second region. The segment is then synced in the background.
     (0..4).for_each(|_| wait(&node.append(0, "small")).unwrap());
-    // Too large for the journal. The system does not report the failure to a second sync, but these bytes are lost, too.
+    // Too large for the journal. The system does not report the failure to a second sync, but these bytes are lost,
+    // too.
     wait(&node.append(0, &"large".repeat(20_000))).unwrap_err();
     assert_eq!(node.disk.struck(failed), 1);
     assert_eq!(node.restart().lengths(), [4]);

@@ -13,7 +13,8 @@ fn what_lies_before_the_start_of_the_log_stays_lost_and_is_not_asked_for() {
     let end = twin.finished()[3].base_index;
     let start = segment.base_index + 2;
     assert!(start < end);
-    // Damage the whole file; a range across the start of the log; one place before the start and one after it; or one before it.
+    // Damage the whole file; a range across the start of the log; one place before the start and one after it; or one
+    // before it.
     let places = twin.frames(2);
     let place =
         |index: u64| places.iter().find(|frame| frame.header.index == index && frame.header.kind.is_entry()).unwrap();

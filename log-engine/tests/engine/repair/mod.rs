@@ -1,5 +1,5 @@
-//! Repairs of damaged segments, with entries from an undamaged twin of the log. Afterwards, nothing shows that the segment was
-//! damaged.
+//! Repairs of damaged segments, with entries from an undamaged twin of the log. Afterwards, nothing shows that the
+//! segment was damaged.
 
 mod bad_sector;
 mod concurrent;
@@ -16,8 +16,8 @@ use quorate_log_engine::{
 
 use crate::support::{DIRECTORY, Disk, Fixture, Model, batch, command, image, segment_path, shared_engine};
 
-/// An undamaged log: several segments with entries of all kinds, votes and log starts, and the model of its contents. Nothing stays
-/// in memory.
+/// An undamaged log: several segments with entries of all kinds, votes and log starts, and the model of its contents.
+/// Nothing stays in memory.
 struct Twin {
     model: Model,
     disk: Disk,

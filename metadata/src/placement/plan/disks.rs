@@ -7,13 +7,14 @@ use crate::placement::{NodeLoad, Placed};
 
 /// The share of its capacity beyond which a disk is filling up.
 pub const USAGE_MAX_PERCENT: u64 = 80;
-/// The least amount by which a target stays below the usage of the node that it relieves. A replica therefore never moves back.
+/// The least amount by which a target stays below the usage of the node that it relieves. A replica therefore never
+/// moves back.
 const MARGIN_PERCENT: u64 = 10;
 /// A replica that is this many times smaller than the average of its node is not worth moving.
 const NEGLIGIBLE_FACTOR: u64 = 10;
 
-/// Moves at most `changes_max` replicas from a node whose disk is filling up to live nodes with emptier disks. It considers the partitions
-/// for which `is_wanted` holds, and only nodes with a known capacity.
+/// Moves at most `changes_max` replicas from a node whose disk is filling up to live nodes with emptier disks. It
+/// considers the partitions for which `is_wanted` holds, and only nodes with a known capacity.
 #[must_use]
 pub fn plan_disk_balance(
     partitions: &[Placed],
@@ -51,7 +52,8 @@ impl Planner<'_> {
         self.usage_with(node, self.partitions[at].bytes) < USAGE_MAX_PERCENT
     }
 
-    /// Returns the smallest replica that frees enough space, or else the largest one, with the target that stays emptiest.
+    /// Returns the smallest replica that frees enough space, or else the largest one, with the target that stays
+    /// emptiest.
     fn next_to_make_room(&self, from: NodeId, is_wanted: impl Fn(PartitionId) -> bool) -> Option<(usize, NodeId)> {
         let (replicas, bytes) = self.carried(from);
         let excess = bytes.checked_sub(self.capacity(from)? / 100 * (USAGE_MAX_PERCENT - MARGIN_PERCENT))?;

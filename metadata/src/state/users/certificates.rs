@@ -107,7 +107,8 @@ impl MetadataState {
         !self.users.keys.logins.is_empty()
     }
 
-    /// Returns the number of keys that can still be registered without a revocation being forgotten. Once 0, it stays 0.
+    /// Returns the number of keys that can still be registered without a revocation being forgotten. Once 0, it
+    /// stays 0.
     #[must_use]
     pub fn client_keys_left(&self) -> usize {
         REVOKED_KEYS_MAX.saturating_sub(self.users.keys.logins.size() + self.users.keys.revoked.size())

@@ -20,7 +20,8 @@ pub(super) fn hidden_topic(state: &MetadataState, identity: &Identity, name: &To
         (_, Some(login)) => format!("the token {login} is limited to other permissions: use another token"),
         (Some(user), None) => {
             format!(
-                "{user} has no permission on it: an administrator can grant one, such as `quorate grant {user} {wanted}`; a producer instead needs `quorate grant {user} append {name}`, and changes need manage"
+                "{user} has no permission on it: an administrator can grant one, such as `quorate grant {user} \
+                 {wanted}`; a producer instead needs `quorate grant {user} append {name}`, and changes need manage"
             )
         }
     };

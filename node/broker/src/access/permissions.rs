@@ -42,7 +42,8 @@ struct Cache {
     /// The revision of users and permissions from which the following fields are derived.
     revision: Option<u64>,
     is_admin: bool,
-    /// Cached by id: topic ids are never reused, and topics are never renamed. The flag is true if the client may write.
+    /// Cached by id: topic ids are never reused, and topics are never renamed. The flag is true if the client may
+    /// write.
     topics: HashMap<TopicId, (TopicAccess, bool)>,
     /// The topics that the client has read or written in the current audit period.
     used: HashSet<(TopicId, TopicRight)>,
@@ -120,7 +121,8 @@ impl Access {
         self.from.filter(|_| self.identity() == Identity::Anonymous)
     }
 
-    /// Records that a request which needs `access` was allowed, if it is a read. Writes are recorded with their outcome.
+    /// Records that a request which needs `access` was allowed, if it is a read. Writes are recorded with their
+    /// outcome.
     pub fn audit_read(&self, topic: &TopicRow, access: TopicAccess) {
         if access == TopicAccess::Read {
             self.audit_use(topic, TopicRight::Read);

@@ -157,9 +157,9 @@ pub async fn remove_node(
     let leaving = match departure {
         Some(Departure::Serving) if known && !up => {
             let message = format!(
-                "node {node} is not responding, so it cannot transfer its replicas; start it; only if it is permanently \
-                 lost, remove it as dead (--dead): its replicas are then rebuilt from the others, and records that exist \
-                 only on it are lost"
+                "node {node} is not responding, so it cannot transfer its replicas; start it; only if it is \
+                 permanently lost, remove it as dead (--dead): its replicas are then rebuilt from the others, and \
+                 records that exist only on it are lost"
             );
             return Err(failed(ApiError::new(ErrorCode::InvalidRequest, message)));
         }

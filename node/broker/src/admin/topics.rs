@@ -40,8 +40,8 @@ pub async fn wait_for_options(joined: &JoinedNode, options: &TopicOptionChanges)
     wait_for_level(joined, |state| !options.is_empty() && state.awaits_topic_options()).await;
 }
 
-/// Waits for a level that is about to be reached, if the replicas of a new topic can be placed in several ways. Lower levels
-/// place them less well, and a rebalance does not correct that.
+/// Waits for a level that is about to be reached, if the replicas of a new topic can be placed in several ways. Lower
+/// levels place them less well, and a rebalance does not correct that.
 pub async fn wait_for_placement(joined: &JoinedNode, replication_factor: u32) {
     let has_choice = |state: &MetadataState| state.nodes().count() > replication_factor as usize;
     wait_for_level(joined, |state| replication_factor > 1 && state.level_within_reach().is_some() && has_choice(state))
@@ -131,7 +131,8 @@ pub async fn topic_alteration(
     let is_valid = options.checked().is_ok_and(|changes| after.apply(&changes, &mut config).is_ok());
     if is_valid && after.is_tiered() && !state.topic_options(id).is_tiered() && archive::has_runs(joined, id).await {
         return Err(invalid(format!(
-            "topic {name} has compacted records, which cannot be tiered; trim them or let them expire first, or copy the topic"
+            "topic {name} has compacted records, which cannot be tiered; trim them or let them expire first, or copy \
+             the topic"
         )));
     }
     state.topic_alteration(id, name, alteration, &options, live).map_err(invalid)

@@ -36,7 +36,8 @@ pub fn verification(report: &Report, is_done: bool) -> ArchiveVerification {
     ArchiveVerification { is_done, points, points_total, bytes, hash: newest.map(text), problems }
 }
 
-/// Returns the end of a grace period, if points would expire at once because the keep time is shortened or sweeps resume.
+/// Returns the end of a grace period, if points would expire at once because the keep time is shortened or sweeps
+/// resume.
 async fn grace_period(joined: &JoinedNode, keep: Duration) -> Result<Option<i64>, String> {
     let state = joined.metadata.state();
     let now_ms = joined.clock.now_ms();
@@ -222,7 +223,8 @@ impl ArchiveService {
         };
         let [schedule, former_schedule] = [state.archive().schedule, state.archive().former_schedule]
             .map(|schedule| schedule.map(|of| (of.interval, of.keep)));
-        // Without a point of its own, a restored cluster does not know which tiered partitions have copied their chunks.
+        // Without a point of its own, a restored cluster does not know which tiered partitions have copied their
+        // chunks.
         let inheriting_partitions = match &progress.point {
             None if joined.config.archive.restore_from.is_some() => {
                 state.tiered_topics().map(|topic| topic.config.partitions).sum()

@@ -55,7 +55,8 @@ pub(super) enum Request {
     Restart(Vec<(PartitionId, u64)>),
     /// Fails if a replica of the topic reads records from compacted runs.
     CheckNoRuns(TopicId),
-    /// Commits offsets in a topic, for the groups that the node coordinates. Without a topic, only checks that it could.
+    /// Commits offsets in a topic, for the groups that the node coordinates. Without a topic, only checks that it
+    /// could.
     Commit(Option<TopicId>, Vec<RestoredOffsets>),
     /// Asks for the progress of the node's part in one restore, or in all.
     Downloads(Option<TopicId>),

@@ -72,7 +72,8 @@ async fn choose(archive: &Archive, config: &ArchiveConfig) -> Result<(PointName,
             Ok((
                 point,
                 Some(format!(
-                    "the point is from {time}; a newer one may have more records, but is partial; --restore-point selects it"
+                    "the point is from {time}; a newer one may have more records, but is partial; --restore-point \
+                     selects it"
                 )),
             ))
         }
@@ -105,7 +106,9 @@ pub async fn plan_for_cluster(archives: &Archives, config: &ArchiveConfig) -> Re
     }
     if !catalog.is_open() {
         plan.warnings.push(
-            "the cluster requires authentication and gets a new CA; credentials that were revoked after the point are valid again".to_owned(),
+            "the cluster requires authentication and gets a new CA; credentials that were revoked after the point are \
+             valid again"
+                .to_owned(),
         );
     }
     Ok((plan, catalog))
@@ -130,8 +133,8 @@ pub(super) async fn restore_cluster(joined: Arc<JoinedNode>) {
         }
     }
     if joined.metadata.state().archive().generation == 0 {
-        let message = "archive.restore_from has no effect, because the cluster already had data; remove it, or restore into \
-            empty data directories with the setting on all seeds";
+        let message = "archive.restore_from has no effect, because the cluster already had data; remove it, or restore \
+             into empty data directories with the setting on all seeds";
         joined.set_notice("restore_ignored", Some(message.to_owned()));
     }
 }

@@ -30,8 +30,8 @@ pub(super) fn is_recovered(earlier: &Track, later: &Track) -> bool {
     later.end.term.abs_diff(earlier.end.term) >= RECOVERY_TERMS_SKIPPED / 2
 }
 
-/// Returns the track for a point, unless the earlier one must stay. Until a new chain reaches a cut, it may lack records that
-/// compaction has moved further back in the log.
+/// Returns the track for a point, unless the earlier one must stay. Until a new chain reaches a cut, it may lack
+/// records that compaction has moved further back in the log.
 fn accepted(earlier: Option<&Track>, mut track: Track, cut: Cut) -> Option<Track> {
     let same_chunks = earlier.filter(|earlier| earlier.chain.end == track.chain.end);
     if let Some((tail, earlier)) = track.tail.as_mut().zip(same_chunks.and_then(|earlier| earlier.tail.as_ref())) {

@@ -1,7 +1,7 @@
 //! The choice of what a point contains, on the metadata leader.
 //!
-//! Markers are held throughout, so no transaction is torn. Offsets are collected before the ends of the partitions, so no
-//! group is ahead of the records that it has read or written. Neither depends on a clock.
+//! Markers are held throughout, so no transaction is torn. Offsets are collected before the ends of the partitions, so
+//! no group is ahead of the records that it has read or written. Neither depends on a clock.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -95,8 +95,9 @@ impl ArchiveService {
         }
     }
 
-    /// Returns the first cut without a flaw, or the last attempt. After a flaw, also that of the last round, markers are held
-    /// only once all leaders respond again: otherwise commits would wait for the same timeouts in each attempt.
+    /// Returns the first cut without a flaw, or the last attempt. After a flaw, also that of the last round, markers
+    /// are held only once all leaders respond again: otherwise commits would wait for the same timeouts in each
+    /// attempt.
     pub(super) async fn cut(
         self: &Arc<Self>,
         joined: &Arc<JoinedNode>,
@@ -133,7 +134,8 @@ impl ArchiveService {
         let deadline = Instant::now() + joined.delays.extended(ELECTION_TIMEOUT).min(ELECTION_TIMEOUT_MAX);
 
         let groups = self.offsets(joined, &nodes).await;
-        // A partition that is created after this has none of the collected offsets and no marker, so it may count as empty.
+        // A partition that is created after this has none of the collected offsets and no marker, so it may count as
+        // empty.
         let known = current_state(joined).await;
         let placed = known.iter().flat_map(|known| known.placed()).map(|placed| placed.partition);
         let new = placed
@@ -164,12 +166,17 @@ impl ArchiveService {
         let mut partitions = BTreeMap::new();
         let mut flaw = None;
         if held.len() < partition_count(&state, &TopicName::transactions()) {
-            flaw = Some("a transaction coordinator is unavailable, or cannot complete a transaction; see `quorate transaction list`".to_owned());
+            flaw = Some(
+                "a transaction coordinator is unavailable, or cannot complete a transaction; see `quorate \
+                 transaction list`"
+                    .to_owned(),
+            );
         }
         if groups.len() < partition_count(&state, &TopicName::consumer_groups()) {
             flaw = Some("a group coordinator is unavailable".to_owned());
         }
-        // The point leaves these topics out, although their first partitions accept writes. Those of a restored cluster keep their IDs.
+        // The point leaves these topics out, although their first partitions accept writes. Those of a restored cluster
+        // keep their IDs.
         let is_in_use = |topic| cuts.keys().any(|partition| partition.topic == topic);
         if state.restores().any(|row| row.topic == row.archived_as || is_in_use(row.topic)) {
             flaw = Some("a restore is not complete".to_owned());

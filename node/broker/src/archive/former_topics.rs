@@ -38,7 +38,8 @@ async fn repairs_before(archive: &Archive, point: PointName) -> Result<Option<u6
 }
 
 impl FormerTopics {
-    /// Returns the damage in the last point of a topic, unless a repair has acknowledged it. `turn` selects the objects that are read.
+    /// Returns the damage in the last point of a topic, unless a repair has acknowledged it. `turn` selects the objects
+    /// that are read.
     async fn check(
         &mut self,
         joined: &JoinedNode,
@@ -65,7 +66,8 @@ impl FormerTopics {
 }
 
 impl ArchiveService {
-    /// Checks some former topics, beginning with the one whose damage is being reported. A failure does not end a report.
+    /// Checks some former topics, beginning with the one whose damage is being reported. A failure does not end a
+    /// report.
     pub(super) async fn check_former_topics(
         &self,
         joined: &JoinedNode,

@@ -9,7 +9,8 @@ use quorate_archive::{Archive, ArchiveError, Inventory, PointName, Snapshot, Tra
 use quorate_cluster_config::PartitionId;
 use quorate_metadata::{MetadataState, TopicRow};
 
-/// A point is full again after this many points or this time. A restore reads the points and packs since the last full one.
+/// A point is full again after this many points or this time. A restore reads the points and packs since the last full
+/// one.
 pub(super) const FULL_EVERY_POINTS: u32 = 360;
 const FULL_INTERVAL_MAX: Duration = Duration::from_secs(3_600);
 /// A round uploads this many bytes of tails again, or more if it would otherwise take more than about this many rounds.
@@ -48,7 +49,8 @@ impl Head {
         let Some(name) = name else { return Ok(head) };
         match archive.snapshot(name, |_| false).await {
             Err(error) if error.is_damage() => {
-                tracing::error!(%error, "the newest point of the archive cannot be read; the next one will not depend on it");
+                tracing::error!(%error, "the newest point of the archive cannot be read; the next one will not depend \
+                     on it");
             }
             read => head.snapshot = Some(read?).filter(|snapshot| snapshot.contents.repairs >= repairs),
         }
@@ -59,8 +61,8 @@ impl Head {
         self.name.map_or(0, |name| name.round)
     }
 
-    /// Returns the partitions whose tails this round uploads again, and whether its point is then full. A full point thus needs
-    /// few earlier packs, if any. An idle cluster writes one too, so that deleted records can expire.
+    /// Returns the partitions whose tails this round uploads again, and whether its point is then full. A full point
+    /// thus needs few earlier packs, if any. An idle cluster writes one too, so that deleted records can expire.
     pub(super) fn renewals(&mut self, time_ms: i64, keep: Duration) -> (BTreeSet<PartitionId>, bool) {
         let mut renewed = BTreeSet::new();
         let from = self.renews_from.take();
@@ -108,7 +110,8 @@ impl Head {
                 // Older nodes cannot restart a single chain.
                 Some(error) if state.tracks_backup().is_err() => lasting = Some(error.to_string()),
                 Some(error) => {
-                    tracing::warn!(%error, %partition, "uploading a partition to the archive again; earlier points stay damaged");
+                    tracing::warn!(%error, %partition, "uploading a partition to the archive again; earlier points \
+                         stay damaged");
                     self.lost.insert(*partition, Some(needs.track.chain.branch));
                 }
                 None => {}

@@ -1,12 +1,13 @@
-//! Backups, restores and tiering. `docs/internals/archive.md` explains the design, and `quorate_archive` defines the objects.
+//! Backups, restores and tiering. `docs/internals/archive.md` explains the design, and `quorate_archive` defines the
+//! objects.
 //!
-//! * `rounds.rs`: the metadata leader's task, which continues the newest point (`head.rs`). `cut.rs` chooses what a point
-//!   contains, and `collect.rs` has the nodes upload it (`upload.rs`). `upkeep.rs` checks, summarizes and sweeps the objects,
-//!   and `former_topics.rs` checks those of deleted topics.
+//! * `rounds.rs`: the metadata leader's task, which continues the newest point (`head.rs`). `cut.rs` chooses what a
+//!   point contains, and `collect.rs` has the nodes upload it (`upload.rs`). `upkeep.rs` checks, summarizes and sweeps
+//!   the objects, and `former_topics.rs` checks those of deleted topics.
 //! * `calls.rs`: the requests between nodes. `access.rs` finds out whether only this node cannot use the store.
 //! * `tiering.rs`: the task that lets the entries of tiered topics leave the disks.
-//! * `cluster_restore.rs` and `topic_restore.rs` choose a point, which `plan.rs` checks and describes. `restore.rs` builds the
-//!   logs of replicas from it, and `offsets.rs` restores groups.
+//! * `cluster_restore.rs` and `topic_restore.rs` choose a point, which `plan.rs` checks and describes. `restore.rs`
+//!   builds the logs of replicas from it, and `offsets.rs` restores groups.
 //! * `admin.rs`, `deletion.rs` and `periods.rs`: the other requests of clients.
 
 mod access;

@@ -95,7 +95,8 @@ impl ArchiveService {
         join_all(groups.into_iter().map(commit)).await
     }
 
-    /// Commits offsets in a topic, or without one only checks that their groups are inactive. Leaves those that have failed.
+    /// Commits offsets in a topic, or without one only checks that their groups are inactive. Leaves those that have
+    /// failed.
     pub(super) async fn commit(
         self: &Arc<Self>,
         joined: &Arc<JoinedNode>,
@@ -126,8 +127,8 @@ impl ArchiveService {
         result
     }
 
-    /// Commits the offsets that restored topics wait for, as the metadata leader. Nobody can read these topics yet, so the next
-    /// leader may repeat that.
+    /// Commits the offsets that restored topics wait for, as the metadata leader. Nobody can read these topics yet, so
+    /// the next leader may repeat that.
     pub(super) async fn restore_offsets(self: Arc<Self>, joined: Arc<JoinedNode>) {
         let mut ticks = every(INTERVAL);
         let mut left = BTreeMap::new();

@@ -9,7 +9,8 @@ use quorate_protocol::{ApiError, RestorePeriod};
 
 use super::{archives, calls::CALL_TIMEOUT, invalid, own_archive, plan::topics_of, text};
 
-/// The number of the newest whole periods whose first and last points are checked. Each check reads up to an hour of points.
+/// The number of the newest whole periods whose first and last points are checked. Each check reads up to an hour of
+/// points.
 const CHECKED_MAX: usize = 8;
 
 /// Returns the periods of the topics with one name, or else those of the cluster and of its deleted topics.

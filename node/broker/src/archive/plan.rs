@@ -21,7 +21,8 @@ pub(super) fn topics_of(bytes: &[u8]) -> Result<BTreeMap<TopicId, TopicName>, St
     Ok(topics.map(|topic| (topic.id, topic.name)).collect())
 }
 
-/// Returns a warning if a point is older than the requested time, or if that time may be the truncated one of a later point.
+/// Returns a warning if a point is older than the requested time, or if that time may be the truncated one of a later
+/// point.
 pub(super) async fn time_warning(
     archive: &Archive,
     point: PointName,
@@ -38,11 +39,16 @@ pub(super) async fn time_warning(
         )));
     }
     let time = moment::format(point.time_ms);
-    Ok((time_ms.saturating_sub(point.time_ms) > GAP_MAX_MS)
-        .then(|| format!("the point is from {time}; records are missing unless the cluster was idle from then until the requested time")))
+    Ok((time_ms.saturating_sub(point.time_ms) > GAP_MAX_MS).then(|| {
+        format!(
+            "the point is from {time}; records are missing unless the cluster was idle from then until \
+             the requested time"
+        )
+    }))
 }
 
-/// Returns true if the track is the beginning of a new chain that lacks retained records. Partial points of older builds have these.
+/// Returns true if the track is the beginning of a new chain that lacks retained records. Partial points of older
+/// builds have these.
 fn is_half_copy(needs: &Needs) -> bool {
     let start_max = needs.track.start_max;
     needs.track.chain.released.is_none()
@@ -96,7 +102,8 @@ pub(super) async fn plan(
             plan.warnings.push(format!("topic {name} will be empty, because it had the option archive=false"));
         } else if absent > 0 && !point.is_whole && !name.is_system() {
             plan.warnings.push(format!(
-                "{absent} of the {} partitions of topic {name} will be empty, because the point has no complete copy of them",
+                "{absent} of the {} partitions of topic {name} will be empty, because the point has no complete copy \
+                 of them",
                 all.len()
             ));
         }

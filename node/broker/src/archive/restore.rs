@@ -250,7 +250,11 @@ impl Builder<'_> {
             log.append(entries)?;
             // Older builds wrote such points.
             if !is_whole && log.lacks_compacted() {
-                return Err("the partial point has only some of its compacted records; delete the topic, and restore a whole point".to_owned());
+                return Err(
+                    "the partial point has only some of its compacted records; delete the topic, and restore a \
+                     whole point"
+                        .to_owned(),
+                );
             }
             log.finish(end)
         })

@@ -109,8 +109,8 @@ impl Progress {
 }
 
 impl ArchiveService {
-    /// On the metadata leader, returns how far the backup is behind, and the number of entries that the last round has left.
-    /// Until this leader has a whole point, the time counts from its first round.
+    /// On the metadata leader, returns how far the backup is behind, and the number of entries that the last round has
+    /// left. Until this leader has a whole point, the time counts from its first round.
     pub fn lag(&self, joined: &JoinedNode) -> Option<(Duration, u64)> {
         let term = joined.metadata.state().archive().schedule.and(led_term(joined))?;
         let mut progress = self.progress.lock();
@@ -308,7 +308,8 @@ impl ArchiveService {
         Ok(head)
     }
 
-    /// Looks for the chunks of the chains that do not continue the previous point. Fails if some must be uploaded again.
+    /// Looks for the chunks of the chains that do not continue the previous point. Fails if some must be uploaded
+    /// again.
     async fn check_unknown_chains(
         &self,
         joined: &JoinedNode,

@@ -61,7 +61,10 @@ async fn choose_in(archive: Archive, request: &RestoreTopicRequest) -> Result<Op
         ));
         if let Some(earlier) = all.iter().rfind(|earlier| earlier.id != topic.id) {
             let time = moment::format(earlier.last_whole.unwrap_or(earlier.last).time_ms);
-            warnings.push(format!("an earlier topic {name} was deleted, and this is a later one; to restore the deleted one, add --to {time}"));
+            warnings.push(format!(
+                "an earlier topic {name} was deleted, and this is a later one; to restore the \
+                 deleted one, add --to {time}"
+            ));
         }
     }
     if point != newest {

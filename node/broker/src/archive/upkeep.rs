@@ -1,5 +1,5 @@
-//! The metadata leader's care for the stored objects: it summarizes new points, deletes what has expired, and checks what the
-//! newest point needs.
+//! The metadata leader's care for the stored objects: it summarizes new points, deletes what has expired, and checks
+//! what the newest point needs.
 
 use std::{sync::Arc, time::Duration};
 
@@ -120,8 +120,8 @@ impl ArchiveService {
         Ok(inventory)
     }
 
-    /// Tells the metadata leader about damage that a restore has met, so that it is repaired while the disks have the records.
-    /// Returns the message of the error.
+    /// Tells the metadata leader about damage that a restore has met, so that it is repaired while the disks have the
+    /// records. Returns the message of the error.
     pub(super) fn report(self: &Arc<Self>, joined: &Arc<JoinedNode>, error: &ArchiveError) -> String {
         let leader =
             joined.metadata.raft().status().leader_node.filter(|_| joined.metadata.state().tracks_backup().is_ok());

@@ -1,7 +1,7 @@
 //! A node's part of a round: it uploads the new entries of the partitions that it has cut.
 //!
-//! The node keeps no state between rounds. A chunk counts once its partition has appended it to its chain, and a piece once
-//! a point names it.
+//! The node keeps no state between rounds. A chunk counts once its partition has appended it to its chain, and a piece
+//! once a point names it.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -92,7 +92,8 @@ pub(super) async fn change_chain(replica: &PartitionReplica, change: Change) -> 
     }
 }
 
-/// Restarts a chain that has lost a chunk, unless it has already left that branch. The next round uploads its entries again.
+/// Restarts a chain that has lost a chunk, unless it has already left that branch. The next round uploads its entries
+/// again.
 pub(super) async fn restart_chain(replica: &PartitionReplica, branch: u64) -> Result<(), String> {
     let start = replica.log_start();
     let chain = replica.chain().0;

@@ -19,7 +19,8 @@ pub fn presented_certificate<S>(stream: &ServerStream<S>, from: IpAddr) -> Optio
     let certificate = ClientCertificate::of(stream);
     if certificate.is_none() && ClientCertificate::is_presented(stream) {
         REJECTED.count(format_args!(
-            "the certificate from {from} cannot be parsed; it must be X.509 version 3, but `openssl x509 -req` may write version 1 without -extfile"
+            "the certificate from {from} cannot be parsed; it must be X.509 version 3, but `openssl x509 -req` may \
+             write version 1 without -extfile"
         ));
     }
     certificate

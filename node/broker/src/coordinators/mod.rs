@@ -62,8 +62,8 @@ enum Job {
     Call(Call),
 }
 
-/// Other work on the state. It is given the time in milliseconds since 1970 and the time of the Kafka groups, and returns
-/// the function that responds once the changes are durable.
+/// Other work on the state. It is given the time in milliseconds since 1970 and the time of the Kafka groups, and
+/// returns the function that responds once the changes are durable.
 type Call = Box<dyn FnOnce(&mut CoordinatorState, i64, Duration) -> Box<dyn FnOnce() + Send> + Send>;
 
 /// Returns the next position in the order of the openings of connections and the arrivals of requests.

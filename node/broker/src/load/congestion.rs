@@ -41,7 +41,8 @@ impl Resource {
     }
 }
 
-/// Returns the congested resource. A node that is late itself also sees late syncs and responses, so its CPUs come first.
+/// Returns the congested resource. A node that is late itself also sees late syncs and responses, so its CPUs come
+/// first.
 pub(super) fn congested(lateness: Duration, is_disk_congested: bool, peer_delay: Duration) -> Option<Resource> {
     let found = [
         (Resource::Cpu, lateness > LATENESS_MAX),

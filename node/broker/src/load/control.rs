@@ -122,6 +122,7 @@ fn describe(joined: &JoinedNode, usage: &Usage, overload: Overload) -> String {
     let topic = overload.topic.and_then(|topic| state.topic(topic));
     let target = topic.map(|topic| format!(", to topic {}", topic.name)).unwrap_or_default();
     format!(
-        "clients send more than {resource} can handle, so the busiest ones have to wait; the most comes from {sender}{target}; {quota}{remedy}"
+        "clients send more than {resource} can handle, so the busiest ones have to wait; the most comes from \
+         {sender}{target}; {quota}{remedy}"
     )
 }

@@ -25,8 +25,8 @@ const YIELD_AFTER: u32 = 200;
 
 /// The place of a request in the queue.
 ///
-/// A connection takes it when it reads the request, and not in the request's task. Otherwise the backlog would be in the
-/// scheduler, and a request that never waits would leave the window before the next one enters it.
+/// A connection takes it when it reads the request, and not in the request's task. Otherwise the backlog would be in
+/// the scheduler, and a request that never waits would leave the window before the next one enters it.
 #[derive(Debug)]
 #[must_use]
 pub struct QueuedRequest(Ticket);

@@ -1,7 +1,7 @@
 //! Chooses the window of the appends in progress. Pure: the measurements are arguments.
 //!
-//! The window shrinks only while appends are slow *and* a resource is measurably congested. Slow appends alone may be due
-//! to distance or to the latency of a disk, and then a smaller window would only reduce the throughput.
+//! The window shrinks only while appends are slow *and* a resource is measurably congested. Slow appends alone may be
+//! due to distance or to the latency of a disk, and then a smaller window would only reduce the throughput.
 
 use std::time::Duration;
 

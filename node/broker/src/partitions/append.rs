@@ -127,8 +127,8 @@ pub fn leads(joined: &JoinedNode, partition: PartitionId) -> bool {
     find_leader(joined, partition).is_ok()
 }
 
-/// Validates a batch as a whole and reserves its memory, from `claimed` if given and otherwise from the client's budget.
-/// All checks that need no waiting happen here.
+/// Validates a batch as a whole and reserves its memory, from `claimed` if given and otherwise from the client's
+/// budget. All checks that need no waiting happen here.
 pub fn check(
     joined: &Arc<JoinedNode>,
     session: &ClientSession,
@@ -309,8 +309,8 @@ impl Checked {
         self.waited_until.map_or(Ok(()), |_| check_leads(&self.replica, self.partition))
     }
 
-    /// Validates the records and submits the batch to Raft, which may apply backpressure. When this returns, the batch is
-    /// either ordered or rejected.
+    /// Validates the records and submits the batch to Raft, which may apply backpressure. When this returns, the batch
+    /// is either ordered or rejected.
     pub async fn append(mut self) -> Result<Admitted, AppendRejection> {
         let mut audit = self.audit.begin();
         self.admit(&mut audit).await.inspect_err(|rejection| audit.reject(rejection))
@@ -378,8 +378,8 @@ impl Checked {
         }
     }
 
-    /// Checks the batch against the limits of readers and the options of the topic. Restarts the admission timeout after
-    /// a wait for decompression.
+    /// Checks the batch against the limits of readers and the options of the topic. Restarts the admission timeout
+    /// after a wait for decompression.
     async fn validate(&self, admit_until: &mut Instant) -> Result<Keys, AppendRejection> {
         let batch = self.request.batch.clone();
         self.rules.check_size(batch.len())?;

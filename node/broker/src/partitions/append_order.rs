@@ -42,7 +42,8 @@ impl<T> QueuedAppend<T> {
 }
 
 impl<T: Send + 'static> QueuedAppend<T> {
-    /// Lets a waiting append continue in its own task, for a caller that does not poll it soon. It can no longer be canceled.
+    /// Lets a waiting append continue in its own task, for a caller that does not poll it soon. It can no longer be
+    /// canceled.
     #[must_use]
     pub fn detached(self) -> Self {
         let Self::Awaited(awaited) = self else { return self };

@@ -75,9 +75,9 @@ pub async fn erasure(
         let partition = id.index;
         let next = offset + 1;
         let message = format!(
-            "compaction cannot rewrite the batch that ends at offset {offset}, so deleted values may remain in it; copy the \
-             records up to there that you need, run `quorate topic trim {name} --partition {partition} --before {next}`, \
-             and compact again"
+            "compaction cannot rewrite the batch that ends at offset {offset}, so deleted values may remain in it; \
+             copy the records up to there that you need, run `quorate topic trim {name} --partition {partition} \
+             --before {next}`, and compact again"
         );
         return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }

@@ -20,8 +20,9 @@ use crate::{access::Requirement, session::ClientSession};
 
 /// One request for records.
 ///
-/// Invariant: records reach a response only through a [`ReadPermit`] or a [`CachedResponse`], which check the permission
-/// after any wait, and charge the user's quota. So no record that was written after a revocation is delivered.
+/// Invariant: records reach a response only through a [`ReadPermit`] or a [`CachedResponse`], which check the
+/// permission after any wait, and charge the user's quota. So no record that was written after a revocation is
+/// delivered.
 #[derive(Debug)]
 pub struct FetchScope<'a> {
     session: &'a ClientSession,
@@ -113,7 +114,8 @@ impl<'a> FetchScope<'a> {
         }
     }
 
-    /// Reads several partitions in order, and divides `space` bytes among them. Without memory, the result is cut short.
+    /// Reads several partitions in order, and divides `space` bytes among them. Without memory, the result is cut
+    /// short.
     pub async fn read_many<P: Readable>(&self, partitions: Vec<&mut P>, space: usize) -> ReadTotals {
         fill(&self.budget, partitions, space.min(self.bytes_max), self.until).await
     }

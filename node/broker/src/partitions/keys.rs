@@ -20,15 +20,17 @@ pub(crate) async fn reject_misplaced(joined: &JoinedNode, id: PartitionId, parti
         KeyPlacement::Indexing => Err(ApiError::new(ErrorCode::NotReady, "the key index is being built; try again")),
         KeyPlacement::Misplaced { partition: PartitionId { index, .. }, offset } => {
             let message = format!(
-                "the key index is unusable, because the key at offset {offset} of partition {index} belongs to another partition; \
-                 copy the records to a new topic with the default partitioner, in the order of their timestamps"
+                "the key index is unusable, because the key at offset {offset} of partition {index} belongs to another \
+                 partition; copy the records to a new topic with the default partitioner, in the order of their \
+                 timestamps"
             );
             Err(ApiError::new(ErrorCode::InvalidRequest, message))
         }
     }
 }
 
-/// Returns the error for a request that has timed out without an effect. It says `otherwise` unless the index is the cause.
+/// Returns the error for a request that has timed out without an effect. It says `otherwise` unless the index is the
+/// cause.
 pub(crate) async fn too_slow(
     replica: &PartitionReplica,
     id: PartitionId,

@@ -59,7 +59,8 @@ pub enum Gaps {
     Reported,
     /// It skips to the next batch, as Kafka clients do. After the last one, it gets a [`filler`].
     Filled,
-    /// The same, but it delivers markers as records, unless they are at the start of a response and before its position.
+    /// The same, but it delivers markers as records, unless they are at the start of a response and before its
+    /// position.
     FilledBehind,
 }
 
@@ -229,8 +230,8 @@ impl PartitionReader {
         Ok(())
     }
 
-    /// Returns what a fetch must wait for before it claims memory: the throttling of old records, and their download if they are only
-    /// in the archive. It is ready at once if they are cached, and dropping it loses no progress.
+    /// Returns what a fetch must wait for before it claims memory: the throttling of old records, and their download if
+    /// they are only in the archive. It is ready at once if they are cached, and dropping it loses no progress.
     #[must_use]
     pub fn delay(&self, throttled_until: Instant) -> Option<Delay> {
         let id = self.id;
@@ -297,7 +298,8 @@ impl PartitionReader {
         Ok(Batches { parts, is_cut, compacted: reported })
     }
 
-    /// Keeps the batches before the first one of a transaction, if the client cannot read that. Returns true if there is one.
+    /// Keeps the batches before the first one of a transaction, if the client cannot read that. Returns true if there
+    /// is one.
     fn cut_at_transaction(&self, frames: &mut Vec<Frame>) -> bool {
         let is_unreadable = |frame: &Frame| {
             frame.kind.is_transactional() || frame.kind == FrameKind::Marker || is_transactional(&frame.payload)
@@ -327,7 +329,8 @@ impl PartitionReader {
             return Ok(());
         }
         let message = format!(
-            "partition {} is compacted and has a gap at or after offset {}, which this client cannot read across; upgrade the client",
+            "partition {} is compacted and has a gap at or after offset {}, which this client cannot read across; \
+             upgrade the client",
             self.id.index, self.offset
         );
         Err(ApiError::new(ErrorCode::InvalidRequest, message))

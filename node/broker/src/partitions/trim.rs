@@ -21,7 +21,8 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 pub enum Trimmable {
     /// All of them.
     All,
-    /// Those whose cleanup policy includes `delete`. Kafka's tools rely on this to spare the current values of compacted topics.
+    /// Those whose cleanup policy includes `delete`. Kafka's tools rely on this to spare the current values of
+    /// compacted topics.
     WithRetention,
 }
 
@@ -53,7 +54,8 @@ async fn trim_partition(
     let half = deadline.saturating_duration_since(Instant::now()) / 2;
     let is_current = tokio::time::timeout(half, joined.refresh_metadata(REFRESH_TIMEOUT)).await.unwrap_or(false);
     if !is_current && !joined.knows_full_disk() {
-        let message = "cannot check whether the topic is protected, because the metadata leader does not respond; see `quorate cluster health`";
+        let message = "cannot check whether the topic is protected, because the metadata leader does not respond; see \
+             `quorate cluster health`";
         return Err(ApiError::new(ErrorCode::NotReady, message));
     }
     let state = joined.metadata.state();

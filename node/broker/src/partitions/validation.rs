@@ -139,8 +139,8 @@ impl TopicRules {
                 && u128::from(distance_ms) > max_ms
             {
                 return Err(AppendRejection::Timestamp(format!(
-                    "a record has the timestamp {time_ms}, which is {distance_ms} ms {side} the cluster's time, but the \
-                     topic's message.timestamp.{side}.max.ms is {max_ms}; correct the timestamp or the producer's \
+                    "a record has the timestamp {time_ms}, which is {distance_ms} ms {side} the cluster's time, but \
+                     the topic's message.timestamp.{side}.max.ms is {max_ms}; correct the timestamp or the producer's \
                      clock, or raise that option"
                 )));
             }
@@ -252,8 +252,9 @@ impl Records {
             if home != partition && misplaced.is_none() {
                 let shown = visible_bytes(&key[..key.len().min(SHOWN_KEY_BYTES_MAX)], "");
                 misplaced = Some(format!(
-                    "the record batch was rejected: the key \"{}\" belongs to partition {home}, not {partition}, and the topic \
-                     has a key index; omit the partition, and use the default partitioner, which in librdkafka is partitioner=murmur2_random",
+                    "the record batch was rejected: the key \"{}\" belongs to partition {home}, not {partition}, and \
+                     the topic has a key index; omit the partition, and use the default partitioner, which in \
+                     librdkafka is partitioner=murmur2_random",
                     String::from_utf8_lossy(&shown)
                 ));
             }

@@ -1,5 +1,5 @@
-//! The task of one transaction coordinator. It works in turns: each turn decides a batch of requests and then appends all
-//! of its decisions. Markers are sent outside the turns.
+//! The task of one transaction coordinator. It works in turns: each turn decides a batch of requests and then appends
+//! all of its decisions. Markers are sent outside the turns.
 
 use std::{
     collections::HashMap,
@@ -194,7 +194,8 @@ impl Actor {
         }
         COUNTERS.transactions_timed_out.fetch_add(overdue.len() as u64, Relaxed);
         for id in overdue {
-            tracing::info!(transactional_id = %id, "aborted a transaction after its timeout, or the recovery of a participant");
+            tracing::info!(transactional_id = %id, "aborted a transaction after its timeout, or the recovery of a \
+                 participant");
         }
         if is_tick {
             self.held.values_mut().for_each(|held| held.retain(|(responder, _)| !responder.is_closed()));

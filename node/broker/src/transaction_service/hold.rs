@@ -1,5 +1,5 @@
-//! A short pause of all markers, during which each transaction has either all of its markers or none. The archive cuts the
-//! partitions meanwhile. Decisions continue; only their responses wait.
+//! A short pause of all markers, during which each transaction has either all of its markers or none. The archive cuts
+//! the partitions meanwhile. Decisions continue; only their responses wait.
 
 use std::{
     collections::BTreeSet,
@@ -21,7 +21,8 @@ use tokio::{
 
 use super::TransactionService;
 
-/// A hold waits for markers that are on their way for this many response times of the coordinators, within these bounds.
+/// A hold waits for markers that are on their way for this many response times of the coordinators, within these
+/// bounds.
 const BEGIN_ROUND_TRIPS: u32 = 10;
 const BEGIN_TIMEOUT_MIN: Duration = Duration::from_millis(250);
 pub(crate) const BEGIN_TIMEOUT_MAX: Duration = Duration::from_secs(2);
@@ -33,7 +34,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 #[derive(Debug, Default)]
 pub(super) struct Gate {
     lock: Arc<RwLock<()>>,
-    /// Counts the times that a coordinator has read its rows. It may then find a transaction with only some of its markers.
+    /// Counts the times that a coordinator has read its rows. It may then find a transaction with only some of its
+    /// markers.
     loads: AtomicU64,
     hold: Mutex<Option<Hold>>,
     /// The transactions that lack markers only in topics that are not archived. No point can tear them.

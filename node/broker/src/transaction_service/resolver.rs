@@ -54,7 +54,8 @@ impl TransactionService {
                 if self.mark_here(&joined, *partition, *marker).await == Ok(true) {
                     tracing::warn!(
                         %partition, number, producer_id = marker.producer_id,
-                        "aborted a transaction that its coordinator has finished or lost; after a recovery, other partitions may have committed it"
+                        "aborted a transaction that its coordinator has finished or lost; after a recovery, other \
+                         partitions may have committed it"
                     );
                 }
             }

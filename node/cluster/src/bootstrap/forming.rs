@@ -51,7 +51,8 @@ pub enum FormError {
     },
     /// The node was removed from its cluster.
     #[error(
-        "this node, {node}, was removed from cluster {cluster}, according to {by}; to reuse the machine, start the node with an empty data directory and --join"
+        "this node, {node}, was removed from cluster {cluster}, according to {by}; to reuse the machine, start the \
+         node with an empty data directory and --join"
     )]
     Removed {
         /// The node.
@@ -63,7 +64,9 @@ pub enum FormError {
     },
     /// Another process is running under the ID of this node.
     #[error(
-        "another process is already running as node {node} at {running_at}, so this data directory or that one is a copy; to add this machine as a new node, start it with an empty data directory and --join; to move a node, stop it before you copy its data directory"
+        "another process is already running as node {node} at {running_at}, so this data directory or that one is a \
+         copy; to add this machine as a new node, start it with an empty data directory and --join; to move a node, \
+         stop it before you copy its data directory"
     )]
     Duplicate {
         /// The node.
@@ -74,12 +77,14 @@ pub enum FormError {
     /// The node's join token could not be read or written.
     #[error(
         "{0}; {advice}",
-        advice = advice::for_shortage(.0, "check the disk; this node has no data yet, so it can start with an empty data directory")
+        advice = advice::for_shortage(.0, "check the disk; this node has no data yet, so it can start with an empty \
+             data directory")
     )]
     Store(KvError),
     /// The data directory belongs to a different cluster than the configured nodes.
     #[error(
-        "the data directory belongs to cluster {ours}, but {seed} is in cluster {theirs}; use the data directory of that cluster, or correct --seeds and --join"
+        "the data directory belongs to cluster {ours}, but {seed} is in cluster {theirs}; use the data directory of \
+         that cluster, or correct --seeds and --join"
     )]
     OtherCluster {
         /// The seed that reported a different cluster.
@@ -166,7 +171,8 @@ pub async fn check_seeds(cluster: &Arc<Cluster>) -> Result<(), FormError> {
     let is_doubtful = removed_by.len() == 1 && is_known;
     match removed_by.into_iter().next() {
         Some(by) if is_doubtful => {
-            tracing::warn!(%by, "one peer reports this node as removed from the cluster, but another peer still accepts it");
+            tracing::warn!(%by, "one peer reports this node as removed from the cluster, but another peer still \
+                 accepts it");
             Ok(())
         }
         Some(by) => Err(FormError::Removed { node: identity.node, cluster: identity.cluster, by }),
@@ -179,7 +185,8 @@ pub fn read_secrets(cluster: &Cluster) -> Result<(), FormError> {
     Ok(cluster.secrets.read(cluster.config(), cluster.identity())?)
 }
 
-/// Forms or joins a cluster, and returns once this node has an identity. A seed that finds no cluster to join runs `check` first.
+/// Forms or joins a cluster, and returns once this node has an identity. A seed that finds no cluster to join runs
+/// `check` first.
 pub async fn form<E: From<FormError>>(
     cluster: &Arc<Cluster>,
     check: impl Future<Output = Result<(), E>>,
@@ -204,7 +211,8 @@ pub async fn form<E: From<FormError>>(
     seeds.sort();
     if !seeds.contains(address) {
         // This lets all nodes share one configuration, including nodes that are added later.
-        tracing::info!(%address, "this node is not a seed, so it is joining the seeds' cluster; if it should be a seed, correct --seeds or --peer-advertise");
+        tracing::info!(%address, "this node is not a seed, so it is joining the seeds' cluster; if it should be a \
+             seed, correct --seeds or --peer-advertise");
         return Ok(joining::join(cluster, &others).await?);
     }
     let mut round = 0;
@@ -238,7 +246,9 @@ pub async fn form<E: From<FormError>>(
             }
             // A node that lost its data also lost its votes, so it must not come back under its old id.
             Next::Join(seed, theirs) => {
-                tracing::warn!(cluster = %theirs, %seed, "the data directory is empty, but the cluster exists: this node is joining it under a new ID; if its disk is only not mounted, stop it and mount the disk; only if its data is permanently lost, remove its old ID with `quorate node remove N --dead`");
+                tracing::warn!(cluster = %theirs, %seed, "the data directory is empty, but the cluster exists: this \
+                     node is joining it under a new ID; if its disk is only not mounted, stop it and mount the disk; \
+                     only if its data is permanently lost, remove its old ID with `quorate node remove N --dead`");
                 return Ok(joining::join(cluster, &[seed]).await?);
             }
             Next::Fail(error) => return Err(error.into()),

@@ -33,7 +33,8 @@ pub(crate) async fn require_authentication(joined: Arc<JoinedNode>) {
         match joined.execute(&command, Instant::now() + CHANGE_TIMEOUT).await {
             Ok((MetadataReply::UsersChanged, _)) => {
                 tracing::info!(
-                    "the new cluster requires authentication; create the first administrator with `quorate --server unix:DATA_DIR/admin.sock user create NAME --admin`"
+                    "the new cluster requires authentication; create the first administrator with `quorate --server \
+                     unix:DATA_DIR/admin.sock user create NAME --admin`"
                 );
             }
             Ok((reply, _)) => {

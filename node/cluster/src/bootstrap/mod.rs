@@ -16,6 +16,8 @@ mod seed_auth;
 mod seed_responses;
 
 /// The error text for a node that has no invitation.
-const INVITATION_NEEDED: &str = "it accepts new nodes only with an invitation: save the output of `quorate node invite` to a file, and start the new node with --join and --invitation-file";
+const INVITATION_NEEDED: &str = "it accepts new nodes only with an invitation: save the output of `quorate node \
+     invite` to a file, and start the new node with --join and --invitation-file";
 /// The error text for a node whose invitation is not valid.
-const INVITATION_VOID: &str = "the invitation was already used, has expired, or belongs to another cluster: create a new one with `quorate node invite`";
+const INVITATION_VOID: &str = "the invitation was already used, has expired, or belongs to another cluster: create a \
+     new one with `quorate node invite`";

@@ -67,7 +67,8 @@ pub(super) fn next(config: &NodeConfig, seeds: &[Address], responses: &[(Address
             }
             SeedResponse::Hello(hello, None) if hello.seeds.is_empty() => {
                 missing = Some(format!(
-                    "{seed} is forming a cluster that requires authentication: give this node the same secret with --cluster-secret-file"
+                    "{seed} is forming a cluster that requires authentication: give this node the same secret with \
+                     --cluster-secret-file"
                 ));
             }
             SeedResponse::Hello(hello, _) if hello.seeds != seeds => {

@@ -1,5 +1,5 @@
-//! Ties a node to the directories that it opened. Once a path leads to another directory, as after a late mount, every further operation
-//! by path fails, and the node stops.
+//! Ties a node to the directories that it opened. Once a path leads to another directory, as after a late mount, every
+//! further operation by path fails, and the node stops.
 
 use std::{
     io,
@@ -84,7 +84,8 @@ impl Pins {
         }
     }
 
-    /// Returns a file system that behaves like `inner`, but never uses a directory that has taken the place of one of these.
+    /// Returns a file system that behaves like `inner`, but never uses a directory that has taken the place of one of
+    /// these.
     pub fn vfs(self: &Arc<Self>, inner: Arc<dyn Vfs>) -> Arc<dyn Vfs> {
         Arc::new(PinnedVfs { inner, pins: self.clone() })
     }
@@ -124,7 +125,8 @@ impl Vfs for PinnedVfs {
         self.inner.list(&self.resolve(directory)?)
     }
 
-    /// Uses the original path, whose parents must be synced. At worst, a race leaves an empty directory on another disk.
+    /// Uses the original path, whose parents must be synced. At worst, a race leaves an empty directory on another
+    /// disk.
     fn create_directory(&self, directory: &Path) -> io::Result<()> {
         self.resolve(directory)?;
         self.inner.create_directory(directory)?;

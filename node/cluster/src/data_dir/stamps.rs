@@ -1,7 +1,7 @@
 //! The proof that `journal/` and `replicas/` belong to the key-value store, and are as recent as it is.
 //!
-//! Each has a *stamp*: an empty file whose name has the cluster, the node and a generation. The generation advances at every startup
-//! and clean shutdown, so a disk that has missed one of them is recognized, and so is a store that has.
+//! Each has a *stamp*: an empty file whose name has the cluster, the node and a generation. The generation advances at
+//! every startup and clean shutdown, so a disk that has missed one of them is recognized, and so is a store that has.
 //!
 //! ```text
 //! journal/CLUSTER-NODE-GENERATION.journal-stamp
@@ -83,7 +83,8 @@ pub(crate) fn verify_owner(vfs: &dyn Vfs, root: &Path, cluster: ClusterId, node:
         let stamps = part.find(vfs, root)?;
         if let Some(other) = stamps.iter().find(|stamp| stamp.cluster != cluster || stamp.node != node) {
             let problem = format!(
-                "it belongs to cluster {} and node {}, but this is node {node} of cluster {cluster}: is the right disk mounted?",
+                "it belongs to cluster {} and node {}, but this is node {node} of cluster {cluster}: is the right disk \
+                 mounted?",
                 other.cluster, other.node
             );
             return Err(part.refusal(root, problem));
@@ -92,14 +93,16 @@ pub(crate) fn verify_owner(vfs: &dyn Vfs, root: &Path, cluster: ClusterId, node:
     Ok(())
 }
 
-/// Checks that a node without an identity has no journal. It would get an ID from the cluster, and then be unable to start. Blocks.
+/// Checks that a node without an identity has no journal. It would get an ID from the cluster, and then be unable to
+/// start. Blocks.
 ///
 /// # Errors
 /// If the journal has a stamp, or cannot be listed.
 pub fn verify_journal_is_unused(vfs: &dyn Vfs, root: &Path) -> Result<(), DataDirError> {
     let Some(Stamp { cluster, node, .. }) = OF_JOURNAL.find(vfs, root)?.pop() else { return Ok(()) };
     let problem = format!(
-        "it belongs to cluster {cluster} and node {node}, but store/ is empty; mount the other disks of that node, or, if they are lost, empty this directory too"
+        "it belongs to cluster {cluster} and node {node}, but store/ is empty; mount the other disks of that node, or, \
+         if they are lost, empty this directory too"
     );
     Err(OF_JOURNAL.refusal(root, problem))
 }
@@ -147,7 +150,8 @@ pub struct Stamps {
 }
 
 impl Stamps {
-    /// Checks the directories without changing them. `journal_was_active` is true unless the store has recorded a clean shutdown.
+    /// Checks the directories without changing them. `journal_was_active` is true unless the store has recorded a clean
+    /// shutdown.
     ///
     /// # Errors
     /// If one belongs to another node, is older or newer than the store, or is an empty mount point.
@@ -200,7 +204,8 @@ impl Stamps {
         Err(part.refusal(&self.root, problem).into())
     }
 
-    /// Advances the generation of verified directories. A crash at any point leaves stamps that [`verify`](Self::verify) accepts.
+    /// Advances the generation of verified directories. A crash at any point leaves stamps that
+    /// [`verify`](Self::verify) accepts.
     ///
     /// # Errors
     /// If the store or the file system fails.

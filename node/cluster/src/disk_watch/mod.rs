@@ -1,4 +1,5 @@
-//! Observes the node's use of its storage: the operations in progress, the duration of syncs, and errors of the key-value store.
+//! Observes the node's use of its storage: the operations in progress, the duration of syncs, and errors of the
+//! key-value store.
 //!
 //! Reading the observations touches no disk, and takes no lock that is held during I/O.
 

@@ -1,5 +1,5 @@
-//! The file system of the logs and the journal, as observed by a [`DiskWatch`]. Removals are not observed: for large files, they are
-//! slow on a healthy disk.
+//! The file system of the logs and the journal, as observed by a [`DiskWatch`]. Removals are not observed: for large
+//! files, they are slow on a healthy disk.
 
 use std::{
     io::{self, IoSlice},

@@ -1,7 +1,7 @@
 //! Decides which replicas are rebuilt on other nodes. The time is an argument.
 //!
-//! A rebuild is an ordinary reassignment: it adds a replica before it removes one, and needs the partition's majority. A wrong decision
-//! therefore costs only time and traffic.
+//! A rebuild is an ordinary reassignment: it adds a replica before it removes one, and needs the partition's majority.
+//! A wrong decision therefore costs only time and traffic.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,14 +25,16 @@ const AT_ONCE: usize = 32;
 const RECOVERED_AFTER: Duration = Duration::from_secs(30);
 /// The delay after a hold has ended, because the nodes of a rack or a maintenance do not all return at once.
 const AFTER_HOLD: Duration = Duration::from_secs(120);
-/// The time for which the replicas of a damaged node wait for it to start under its new ID. Otherwise the other nodes would get them all.
+/// The time for which the replicas of a damaged node wait for it to start under its new ID. Otherwise the other nodes
+/// would get them all.
 const SUCCESSOR_WAIT_MAX: Duration = Duration::from_secs(10);
 /// The kind of the condition of an action that needs an operator.
 pub(super) const HELD: &str = "healing_held";
 
 #[derive(Debug, Default)]
 struct Timers {
-    /// Grows while the node does not work, and shrinks while it does. A brief recovery therefore does not restart the wait.
+    /// Grows while the node does not work, and shrinks while it does. A brief recovery therefore does not restart the
+    /// wait.
     broken_for: Duration,
     working_for: Duration,
     /// The remaining delay after a hold.
@@ -186,7 +188,8 @@ impl Controller {
     }
 }
 
-/// Returns the space that each node has left for the replicas of node `lost`. `planned` has the space that the partitions need.
+/// Returns the space that each node has left for the replicas of node `lost`. `planned` has the space that the
+/// partitions need.
 fn room(outlook: &Outlook<'_>, lost: NodeId, planned: &[Placed]) -> BTreeMap<NodeId, u64> {
     let needed = bytes_by_node(planned);
     let left = |node: NodeId, free: u64| {
@@ -240,9 +243,8 @@ fn plan(
     if !changes.is_empty() || left.is_empty() {
         Ok(changes)
     } else if !ready.is_empty() {
-        Err(
-            "no fit node without a replica of their partitions has room for them and their growth; add a node, free disk space, or lower the retention size",
-        )
+        Err("no fit node without a replica of their partitions has room for them and their growth; add a node, free \
+             disk space, or lower the retention size")
     } else if free().next().is_some() {
         Err("their partitions have no majority without it; repair the node, or see `quorate topic recover --help`")
     } else {

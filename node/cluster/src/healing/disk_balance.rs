@@ -1,6 +1,7 @@
 //! Decides which replicas leave a node whose disk is filling up. The time is an argument.
 //!
-//! It continues while rebuilds wait for a common cause: if several disks are full, only moving replicas to a node with room helps.
+//! It continues while rebuilds wait for a common cause: if several disks are full, only moving replicas to a node with
+//! room helps.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,8 +18,8 @@ use super::{
 };
 use crate::{health::fitness::Action, peers::Fitness};
 
-/// The time for which a disk must be filling up before replicas leave it. It outlasts a retention check and the deletion of replicas
-/// that have left.
+/// The time for which a disk must be filling up before replicas leave it. It outlasts a retention check and the
+/// deletion of replicas that have left.
 const DELAY: Duration = Duration::from_secs(60);
 /// The maximum number of reassignments in one plan.
 const AT_ONCE: usize = 256;
@@ -71,7 +72,8 @@ impl DiskBalance {
 fn usage_to_reduce(outlook: &Outlook<'_>, node: NodeId, disk: Disk, rebuild_after: Duration) -> Option<u64> {
     outlook.state.node(node).filter(|row| row.leaving.is_none())?;
     let full = outlook.vitals.get(&node).filter(|vitals| vitals.fitness == Fitness::Full);
-    // A rebuild leaves behind the partitions that have no majority without the node. A full node can still hand them over.
+    // A rebuild leaves behind the partitions that have no majority without the node. A full node can still hand them
+    // over.
     if full.is_none() && outlook.state.healing().rebuilds.contains_key(&node) {
         return None;
     }

@@ -10,7 +10,8 @@ use crate::{
     health::{cluster_view::ClusterView, node_status::NodeStatus},
 };
 
-/// A partition is expected to grow to its retention size, but at most by this factor. Many stay far below the default size.
+/// A partition is expected to grow to its retention size, but at most by this factor. Many stay far below the default
+/// size.
 const GROWTH_FACTOR_MAX: u64 = 16;
 
 /// The disk of a node that is up. Other files on it reduce its capacity.
@@ -30,7 +31,8 @@ impl Disk {
 }
 
 impl JoinedNode {
-    /// Returns the disks of the nodes that are up and have reported their free space. It assumes that all have the reserve of this one.
+    /// Returns the disks of the nodes that are up and have reported their free space. It assumes that all have the
+    /// reserve of this one.
     pub(crate) fn disks(&self, view: &ClusterView) -> BTreeMap<NodeId, Disk> {
         let disk = |status: &Arc<NodeStatus>| {
             let available = match status.node == self.identity.node {
@@ -62,9 +64,10 @@ pub(super) fn bytes_by_node(partitions: &[Placed]) -> BTreeMap<NodeId, u64> {
     sums
 }
 
-/// Returns the partitions with the space that a rebuild sets aside for them: their size with headroom. If retention keeps all disks from
-/// filling up, it must still do so afterward, and they get the size that they will grow to. Otherwise retention sizes say nothing
-/// about the space that is needed. Only partitions for which `may_grow` holds get more than their headroom.
+/// Returns the partitions with the space that a rebuild sets aside for them: their size with headroom. If retention
+/// keeps all disks from filling up, it must still do so afterward, and they get the size that they will grow to.
+/// Otherwise retention sizes say nothing about the space that is needed. Only partitions for which `may_grow` holds get
+/// more than their headroom.
 pub(super) fn with_needed_space(
     state: &MetadataState,
     partitions: &[Placed],

@@ -99,8 +99,8 @@ impl<'a> Outlook<'a> {
     }
 }
 
-/// Describes a failure of several nodes that are at least a third of all. Its cause is probably not in those nodes, and moving
-/// their work would overload the others. Nodes that have been rebuilt as far as possible do not count.
+/// Describes a failure of several nodes that are at least a third of all. Its cause is probably not in those nodes, and
+/// moving their work would overload the others. Nodes that have been rebuilt as far as possible do not count.
 pub(super) fn widespread(state: &MetadataState, fitness: impl Iterator<Item = (NodeId, Fitness)>) -> Option<String> {
     #[cfg(feature = "planted-bugs")]
     if quorate_planted_bugs::PlantedBug::RebuildIgnoresWidespread.is_planted() {
@@ -122,6 +122,9 @@ pub(super) fn widespread(state: &MetadataState, fitness: impl Iterator<Item = (N
     let unfit = unfit(&nodes);
     let all = nodes.len();
     (unfit > 1 && 3 * unfit >= all).then(|| {
-        format!("{unfit} of {all} nodes are down or unfit, which suggests a common cause; repair them, or remove those that are lost")
+        format!(
+            "{unfit} of {all} nodes are down or unfit, which suggests a common cause; repair them, or remove those \
+             that are lost"
+        )
     })
 }

@@ -1,4 +1,5 @@
-//! The task that assesses this node, and withdraws it while its storage does not work. It never waits for a disk or for Raft.
+//! The task that assesses this node, and withdraws it while its storage does not work. It never waits for a disk or for
+//! Raft.
 
 use std::{
     collections::BTreeMap,

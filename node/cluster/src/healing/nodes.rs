@@ -40,7 +40,8 @@ impl JoinedNode {
         self.directory.nodes().into_iter().map(|node| (node, of(node))).collect()
     }
 
-    /// Returns a working node that has not connected to this process. One whose storage has failed may never learn of a new node.
+    /// Returns a working node that has not connected to this process. One whose storage has failed may never learn of a
+    /// new node.
     pub fn unreached_by(&self) -> Option<NodeId> {
         let mut others = self.directory.nodes().into_iter().filter(|node| *node != self.identity.node);
         others.find(|node| self.fitness_of(*node).stores_records() && !self.directory.is_reached_by(*node))

@@ -5,7 +5,8 @@ use std::io::{self, IoSlice};
 use quorate_log_engine::{FailureKind, StorageFailure};
 use quorate_raft::{Environment, KvBatch, KvError};
 
-/// The file in the directory of the logs. Its contents have no meaning. It is hidden, so that `replicas/*` matches only logs.
+/// The file in the directory of the logs. Its contents have no meaning. It is hidden, so that `replicas/*` matches only
+/// logs.
 const PROBE: &str = ".probe";
 
 /// Writes, syncs and reads one block. Blocks.

@@ -22,8 +22,8 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 const REJOIN_INTERVAL_MS: i64 = 24 * 3_600_000;
 
 impl Cluster {
-    /// Stops this node after it has found corruption that only a rejoin repairs. It cannot start again under its ID, so it keeps
-    /// running while the cluster depends on it, or would refuse the rejoin.
+    /// Stops this node after it has found corruption that only a rejoin repairs. It cannot start again under its ID, so
+    /// it keeps running while the cluster depends on it, or would refuse the rejoin.
     pub(crate) fn stop_to_rejoin(&self, joined: &JoinedNode, error: &impl std::fmt::Display) {
         let node = joined.identity.node;
         let is_leaving = joined.metadata.state().node(node).is_some_and(|row| row.leaving.is_some());
@@ -134,7 +134,8 @@ fn hold(joined: &JoinedNode, outlook: &Outlook<'_>, old: NodeId) -> Option<Strin
         let index = partition.index;
         let name = &topic.name;
         Some(format!(
-            "partition {index} of {name} has no intact majority without it; repair its other replicas, or recover or delete the topic"
+            "partition {index} of {name} has no intact majority without it; repair its other replicas, or recover or \
+             delete the topic"
         ))
     })
 }

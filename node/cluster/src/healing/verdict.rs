@@ -22,7 +22,8 @@ pub(super) const FULL_DISK_REPORT_DELAY: Duration = Duration::from_secs(3);
 /// The current signs of faults, each with its description.
 pub(super) type Evidence = BTreeMap<Fitness, String>;
 
-/// Returns the time for which a sign must last. That of `Slow` exceeds the window of the measurements, so one burst is not enough.
+/// Returns the time for which a sign must last. That of `Slow` exceeds the window of the measurements, so one burst is
+/// not enough.
 fn onset(fitness: Fitness) -> Duration {
     Duration::from_secs(match fitness {
         Fitness::Slow => 15,
@@ -95,8 +96,8 @@ impl Verdict {
     }
 }
 
-/// Describes how node `us` is far slower than most of the others, if it is. Nodes that are all slow have no such result.
-/// `usual` returns the round trip that the distance of another node explains.
+/// Describes how node `us` is far slower than most of the others, if it is. Nodes that are all slow have no such
+/// result. `usual` returns the round trip that the distance of another node explains.
 pub(super) fn slowness(
     us: NodeId,
     own: &Vitals,
@@ -127,7 +128,8 @@ pub(super) fn slowness(
     holds_for_most(&syncs_slowly).then_some("its disk syncs far more slowly than those of the other nodes")
 }
 
-/// Returns true if a node whose storage does not work can leave its work to this peer. If all disks are overloaded, none is far better.
+/// Returns true if a node whose storage does not work can leave its work to this peer. If all disks are overloaded,
+/// none is far better.
 pub(super) fn can_rely_on(own: &Vitals, peer: &Vitals) -> bool {
     // An older build reports no measurements, so its disk may be stalled as well.
     let is_unknown = own.fitness == Fitness::Stalled && peer.round_trips.is_empty();

@@ -67,8 +67,8 @@ const ADD: Operation = |count, amount| *count += amount;
 const SUBTRACT: Operation = |count, amount| *count -= amount;
 
 impl Counts {
-    /// Moves on to a newer view, in which the statuses of these partitions have changed. Returns the number of partitions
-    /// that it has examined.
+    /// Moves on to a newer view, in which the statuses of these partitions have changed. Returns the number of
+    /// partitions that it has examined.
     pub(crate) fn update(&mut self, view: &ClusterView, changed: Changed) -> usize {
         let state = view.state();
         let mut topics = state.changed_topics(&self.state);

@@ -9,8 +9,9 @@
 //! Each ping lists the nodes that its sender suspects. If a majority of a partition's voters suspects the leader's
 //! node, they elect a new leader: see `leadership/elections.rs`.
 //!
-//! Only *watched* nodes are pinged: the [partners](super::partners), and any node that is in doubt, or that this node or a
-//! watched one suspects. While the watched nodes do not confirm a suspicion, all are watched, to find whose links are broken.
+//! Only *watched* nodes are pinged: the [partners](super::partners), and any node that is in doubt, or that this node
+//! or a watched one suspects. While the watched nodes do not confirm a suspicion, all are watched, to find whose links
+//! are broken.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -174,17 +175,19 @@ impl FailureDetector {
         self.peers().get(&node).is_some_and(|peer| peer.doubted || peer.is_silent(now, self.timeout(node)))
     }
 
-    /// Returns false if a ping must be ignored, because this node cannot open a connection to its sender. Both nodes then
-    /// suspect each other, as on a broken link. `responds` is true if the sender's status reports arrive.
+    /// Returns false if a ping must be ignored, because this node cannot open a connection to its sender. Both nodes
+    /// then suspect each other, as on a broken link. `responds` is true if the sender's status reports arrive.
     pub(crate) fn accepts_ping(&self, from: NodeId, responds: bool, now: Instant) -> bool {
         self.peers().get_mut(&from).is_none_or(|peer| {
             peer.one_way_pings = (if responds { 0 } else { peer.one_way_pings.0.saturating_add(1) }, now);
-            // Two overloaded nodes may ignore each other. An occasional response ends that, but is too rare to restore trust.
+            // Two overloaded nodes may ignore each other. An occasional response ends that, but is too rare to restore
+            // trust.
             peer.one_way_pings.0 <= ONE_WAY_PINGS_MAX || peer.one_way_pings.0.is_multiple_of(ONE_WAY_PINGS_MAX)
         })
     }
 
-    /// Returns true if most other nodes are suspected although they run: they respond to other requests, or their pings are ignored.
+    /// Returns true if most other nodes are suspected although they run: they respond to other requests, or their pings
+    /// are ignored.
     pub(crate) fn is_behind_firewall(&self, responds: impl Fn(NodeId) -> bool, now: Instant) -> bool {
         let suspects = self.suspects();
         let peers = self.peers();
@@ -244,8 +247,8 @@ impl FailureDetector {
         !quorums.is_empty() && quorums.iter().all(majority)
     }
 
-    /// Returns a suspect that another node can reach, if this node has at least as many broken links as that one. Both ends of a
-    /// single broken link therefore get a result.
+    /// Returns a suspect that another node can reach, if this node has at least as many broken links as that one. Both
+    /// ends of a single broken link therefore get a result.
     pub(crate) fn cut_off_from(&self) -> Option<NodeId> {
         let ours = self.suspects();
         let peers = self.peers();

@@ -51,7 +51,8 @@ impl Window {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Action {
     pub(crate) node: NodeId,
-    /// The kind of the condition that shows it. A countdown has none, because each change of a condition is sent to clients.
+    /// The kind of the condition that shows it. A countdown has none, because each change of a condition is sent to
+    /// clients.
     pub(crate) kind: Option<&'static str>,
     pub(crate) message: String,
 }
@@ -89,8 +90,8 @@ pub struct Healing {
     pub(crate) rebuilds: Mutex<Option<(Instant, Vec<Action>)>>,
     /// The rejected requests to rejoin, by node.
     pub(crate) rejoins: Mutex<BTreeMap<NodeId, (Instant, Action)>>,
-    /// True if its disk has only just become full. Those of the others may have too, without a report yet. A successor that cannot
-    /// save its vote would leave a partition without a leader, and so without reads.
+    /// True if its disk has only just become full. Those of the others may have too, without a report yet. A successor
+    /// that cannot save its vote would leave a partition without a leader, and so without reads.
     pub(crate) has_just_filled_up: AtomicBool,
     withdrawal: Notify,
     is_abandoned: watch::Sender<bool>,

@@ -1,7 +1,7 @@
 //! Records the partitions for which the status of a replica has changed, on this node or on another.
 //!
-//! A change is recorded after it has happened, and a reader takes its set before it reads the statuses. So it either sees
-//! the change, or finds the partition in its next set.
+//! A change is recorded after it has happened, and a reader takes its set before it reads the statuses. So it either
+//! sees the change, or finds the partition in its next set.
 
 use std::{collections::BTreeSet, mem};
 

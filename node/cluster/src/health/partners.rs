@@ -1,5 +1,5 @@
-//! The nodes that this one pings and polls all the time. In a large cluster, doing so for all would cost each node in proportion
-//! to the size of the cluster.
+//! The nodes that this one pings and polls all the time. In a large cluster, doing so for all would cost each node in
+//! proportion to the size of the cluster.
 
 use std::collections::BTreeMap;
 
@@ -30,8 +30,9 @@ impl SharedGroups {
         counts.retain(|_, count| *count > 0);
     }
 
-    /// Returns a test for the partners of node `us`, in a cluster with this many nodes: those with which it may have to elect a
-    /// leader. The metadata leader is a partner of all, so it learns of every failure at once, and its pings tell the others.
+    /// Returns a test for the partners of node `us`, in a cluster with this many nodes: those with which it may have to
+    /// elect a leader. The metadata leader is a partner of all, so it learns of every failure at once, and its pings
+    /// tell the others.
     pub(crate) fn partners(
         &self,
         us: NodeId,

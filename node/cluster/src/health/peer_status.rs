@@ -173,8 +173,8 @@ impl PeerStatusTable {
         }
     }
 
-    /// Saves a node's response to a request for changes. The requests to one node must not overlap. Returns true if a replica
-    /// is new, or has changed in more than offsets and sizes.
+    /// Saves a node's response to a request for changes. The requests to one node must not overlap. Returns true if a
+    /// replica is new, or has changed in more than offsets and sizes.
     pub(crate) fn take(&self, node: NodeId, requested: Instant, changes: StatusChanges, with_offsets: bool) -> bool {
         let StatusChanges { version, status: message, removed } = changes;
         if message.node != node {

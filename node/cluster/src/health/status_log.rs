@@ -1,5 +1,5 @@
-//! The statuses of this node's replicas, with the order of their changes. A caller that knows an earlier version gets only
-//! the changes since then. The node keeps no state for each caller.
+//! The statuses of this node's replicas, with the order of their changes. A caller that knows an earlier version gets
+//! only the changes since then. The node keeps no state for each caller.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -15,8 +15,8 @@ const REMOVALS_MAX: usize = 4_096;
 #[derive(Debug)]
 pub(crate) struct StatusLog {
     replicas: ReplicaStatuses,
-    /// Each change raises it by one. It starts at a random number, so that a version from before a restart is not mistaken
-    /// for a current one.
+    /// Each change raises it by one. It starts at a random number, so that a version from before a restart is not
+    /// mistaken for a current one.
     version: u64,
     /// The version of the last change of more than offsets and sizes.
     state_version: u64,

@@ -2,8 +2,8 @@
 //! time.
 //!
 //! The preferred leader of a partition is a pure function of the metadata and the set of fit nodes
-//! ([`prefer_leaders`]), so nodes with the same view agree without exchanging messages. Only a drained, leaving or unfit node
-//! transfers leadership without waiting for a stable cluster.
+//! ([`prefer_leaders`]), so nodes with the same view agree without exchanging messages. Only a drained, leaving or
+//! unfit node transfers leadership without waiting for a stable cluster.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -31,14 +31,15 @@ const HELD_MIN: Duration = Duration::from_secs(10);
 const TRANSFERS_AT_ONCE: usize = 2;
 const REPLICAS_PER_TRANSFER: usize = 100;
 
-/// The number of iterations for which a new topic is left out of the balance. Short-lived topics would keep changing the preferred
-/// leaders of the others.
+/// The number of iterations for which a new topic is left out of the balance. Short-lived topics would keep changing
+/// the preferred leaders of the others.
 const YOUNG_FOR: usize = 10;
-/// The time without a new topic after which coordinators move to even out other partitions. A move interrupts Kafka's group members.
+/// The time without a new topic after which coordinators move to even out other partitions. A move interrupts Kafka's
+/// group members.
 const COORDINATORS_STAY_FOR: Duration = Duration::from_secs(30);
 
-/// The least time between two computations of the preferred leaders, for each partition, unless the nodes have changed. While
-/// replicas move, the placement changes all the time.
+/// The least time between two computations of the preferred leaders, for each partition, unless the nodes have changed.
+/// While replicas move, the placement changes all the time.
 const PAUSE_PER_PARTITION: Duration = Duration::from_micros(400);
 
 /// The preferred leaders, with the inputs from which they were computed.

@@ -1,7 +1,7 @@
 //! Confirms many idle leaders with one request to each peer, where ReadIndex would need a round of heartbeats for each.
 //!
-//! A later leader can acknowledge something only once a majority has an entry of its term. So if the logs of a majority still
-//! end where this leader's does, it has applied all that was acknowledged before the request.
+//! A later leader can acknowledge something only once a majority has an entry of its term. So if the logs of a majority
+//! still end where this leader's does, it has applied all that was acknowledged before the request.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -40,8 +40,8 @@ impl IdleLeader {
 }
 
 impl JoinedNode {
-    /// Returns those of these local leaders that are known to have applied everything that was acknowledged before this call.
-    /// The others need ReadIndex.
+    /// Returns those of these local leaders that are known to have applied everything that was acknowledged before this
+    /// call. The others need ReadIndex.
     pub async fn confirm_idle_leaders(
         &self,
         leaders: &[(PartitionId, Arc<PartitionReplica>)],

@@ -38,8 +38,8 @@ const ELECTION_MAX: Duration = Duration::from_secs(1);
 /// The random time that is added to it. It doubles with each consecutive failed election, this many times at most.
 const ELECTION_SPREAD: Duration = Duration::from_millis(500);
 const DOUBLINGS_MAX: u32 = 3;
-/// A failed candidate whose log is behind waits for this many election timeouts. In openraft, a voter with a longer log does not
-/// adopt the candidate's term, so it needs two elections to get ahead of it.
+/// A failed candidate whose log is behind waits for this many election timeouts. In openraft, a voter with a longer log
+/// does not adopt the candidate's term, so it needs two elections to get ahead of it.
 const TIMEOUTS_WHEN_BEHIND: u32 = 3;
 /// An election takes this many consecutive writes: the candidate and a voter each save the vote, and then its result.
 const WRITES_PER_ELECTION: u32 = 4;
@@ -259,8 +259,8 @@ impl Elections {
         .await;
     }
 
-    /// Spreads the heartbeats of all leaders over [`HEARTBEAT`], and skips most of those that seem unnecessary: nine in ten, and
-    /// more on a node with many replicas.
+    /// Spreads the heartbeats of all leaders over [`HEARTBEAT`], and skips most of those that seem unnecessary: nine in
+    /// ten, and more on a node with many replicas.
     async fn send_heartbeats(&mut self, joined: &JoinedNode) {
         let chance = 0.1 / joined.replicas.count().div_ceil(CHECKS_PER_ROUND_MAX).max(1) as f64;
         for id in self.heartbeats.take(&joined.replicas, std::time::Instant::now()) {
@@ -287,8 +287,8 @@ impl Watch {
         let writes = replica.vote_write_time().min(WRITE_TIME_MAX) * WRITES_PER_ELECTION;
         let spread = ELECTION_SPREAD * (1 << failures.min(DOUBLINGS_MAX));
         let election_timeout = joined.delays.extended(ELECTION_MAX) + writes + spread.mul_f64(rand::random());
-        // The vote is split again unless the first candidate's request arrives before the second stands, even if its writes take
-        // twice as long. The write time of an elected ballot may be months old.
+        // The vote is split again unless the first candidate's request arrives before the second stands, even if its
+        // writes take twice as long. The write time of an elected ballot may be months old.
         let head_start = if ballot.is_elected() { Duration::ZERO } else { 2 * writes };
         let is_candidate = !ballot.is_elected() && ballot.candidate() == replica.id();
         let stood = previous.and_then(|previous| previous.stood).filter(|_| is_candidate);

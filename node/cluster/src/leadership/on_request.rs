@@ -54,7 +54,8 @@ pub(crate) async fn here(joined: &JoinedNode, successors: &BTreeMap<PartitionId,
 }
 
 impl JoinedNode {
-    /// Transfers the leadership of partitions to their preferred leaders. Unknown partitions are omitted from the result.
+    /// Transfers the leadership of partitions to their preferred leaders. Unknown partitions are omitted from the
+    /// result.
     pub async fn elect_preferred_leaders(
         self: &Arc<Self>,
         partitions: &BTreeSet<PartitionId>,

@@ -49,8 +49,8 @@ fn best(candidates: impl Iterator<Item = Candidate>, preferred: Option<NodeId>) 
 }
 
 impl JoinedNode {
-    /// Returns the possible successors of a local leader: voters on nodes that respond, have disk space and may lead. They
-    /// are fitter than `limit`, and unfit only if there are no others.
+    /// Returns the possible successors of a local leader: voters on nodes that respond, have disk space and may lead.
+    /// They are fitter than `limit`, and unfit only if there are no others.
     fn candidates(&self, replica: &RaftReplica, limit: Fitness) -> Vec<Candidate> {
         let state = self.metadata.state();
         let suspects = self.detector.suspects();
@@ -179,7 +179,8 @@ impl Resignation {
             named.push(format!("{} more", waiting.len() - NAMED_MAX));
         }
         let message = format!(
-            "it is drained, but still leads partitions until other nodes can take over: {}; see `quorate topic describe TOPIC`",
+            "it is drained, but still leads partitions until other nodes can take over: {}; see `quorate topic \
+             describe TOPIC`",
             named.join(", ")
         );
         let partitions: BTreeSet<PartitionId> = waiting.keys().copied().collect();

@@ -20,7 +20,8 @@ pub static CLOSED_PEER: Kind =
     Kind::new(|times, reason| tracing::info!(%reason, times, "closed a connection to the peer port"));
 /// A second process under the ID of this node.
 pub(crate) static COPY_STARTED: Kind = Kind::new(|times, address| {
-    tracing::warn!(%address, times, "rejected a second process that was started with a copy of this node's data directory; stop it, and give it an empty data directory");
+    tracing::warn!(%address, times, "rejected a second process that was started with a copy of this node's data \
+         directory; stop it, and give it an empty data directory");
 });
 /// A peer that announced a new address.
 pub(crate) static PEER_MOVED: Kind =

@@ -86,12 +86,15 @@ impl JoinedNode {
     fn disk_full(&self) -> Option<Condition> {
         let message = match self.space.without_room() {
             _ if self.space.is_low() => {
-                "its disk has less free space than log.reserve_bytes, so it rejects appends; free up space outside the data directory or enlarge the disk; otherwise reduce retention, which permanently deletes the oldest records"
+                "its disk has less free space than log.reserve_bytes, so it rejects appends; free up space outside the \
+                 data directory or enlarge the disk; otherwise reduce retention, which permanently deletes the oldest \
+                 records"
                     .to_owned()
             }
             0 => return None,
             count => format!(
-                "{count} of its replicas ran out of disk space, disk quota or file descriptors and will restart automatically once these are available; free up space, or raise the limit"
+                "{count} of its replicas ran out of disk space, disk quota or file descriptors and will restart \
+                 automatically once these are available; free up space, or raise the limit"
             ),
         };
         Some(self.unhealthy(DISK_FULL, message))
@@ -109,7 +112,8 @@ impl JoinedNode {
     /// Reports that every log syncs its own file because the journal has failed.
     fn journal_failed(&self) -> Option<Condition> {
         let has_failed = self.replicas.environment().engine.stats().writers.journals_out_of_use > 0;
-        let message = "its journal is disabled after a failed write or sync, so each log syncs separately and writes are slower; check the disk, free up space if it is full, and then restart the node";
+        let message = "its journal is disabled after a failed write or sync, so each log syncs separately and writes \
+             are slower; check the disk, free up space if it is full, and then restart the node";
         has_failed.then(|| Condition { unhealthy: false, ..self.unhealthy("journal", message.to_owned()) })
     }
 
@@ -122,7 +126,8 @@ impl JoinedNode {
     fn listener_missing(&self) -> Option<Condition> {
         let (node, name) = self.lacking_listener()?;
         let message = format!(
-            "it lacks the listener {name}, which node {node} has, so clients of that listener may not reach it; add it to listeners and restart the node"
+            "it lacks the listener {name}, which node {node} has, so clients of that listener may not reach it; add it \
+             to listeners and restart the node"
         );
         // Not unhealthy: this state is normal while a listener is added in a rolling restart.
         Some(Condition { unhealthy: false, ..self.unhealthy("listener_missing", message) })
@@ -131,14 +136,16 @@ impl JoinedNode {
     fn copy_started(&self) -> Option<Condition> {
         let address = self.directory.recent_copy()?;
         let message = format!(
-            "a second process, which advertises {address}, was started with a copy of its data directory and was rejected; make sure that no other copy is started, because it would be accepted while this node is down"
+            "a second process, which advertises {address}, was started with a copy of its data directory and was \
+             rejected; make sure that no other copy is started, because it would be accepted while this node is down"
         );
         // Not unhealthy: the copy takes no part in the cluster.
         Some(Condition { unhealthy: false, ..self.unhealthy("duplicate_node", message) })
     }
 
     fn client_keys_full(&self) -> Option<Condition> {
-        let message = "the cluster is near or at its limit of registered and revoked certificates, at which tls.client_ca authenticates nobody; register its certificates as tokens, and remove that setting";
+        let message = "the cluster is near or at its limit of registered and revoked certificates, at which \
+             tls.client_ca authenticates nobody; register its certificates as tokens, and remove that setting";
         (self.config.tls.client_ca.is_some() && self.metadata.state().client_keys_left() < CLIENT_KEYS_WARNING)
             .then(|| Condition { unhealthy: false, ..self.unhealthy("client_keys", message.to_owned()) })
     }
@@ -164,7 +171,8 @@ impl JoinedNode {
         (self.client_slots.free() == 0).then(|| {
             let most = self.config.limits.client_connections;
             let message = format!(
-                "it has reached its limit of {most} client connections and rejects new ones; close some, or raise limits.client_connections"
+                "it has reached its limit of {most} client connections and rejects new ones; close some, or raise \
+                 limits.client_connections"
             );
             self.unhealthy(CONNECTIONS_FULL, message)
         })

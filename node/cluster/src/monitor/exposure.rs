@@ -30,7 +30,8 @@ pub(crate) fn condition(joined: &JoinedNode) -> Option<Condition> {
         // The node can still serve clients.
         unhealthy: false,
         message: format!(
-            "anyone who can reach {address} can read, write and delete everything; `quorate security status` shows how to secure the cluster{restriction}"
+            "anyone who can reach {address} can read, write and delete everything; `quorate security status` shows how \
+             to secure the cluster{restriction}"
         ),
     })
 }

@@ -1,5 +1,5 @@
-//! The conditions that follow from the metadata alone: addresses that nodes share, and data that one failure would make unavailable. The
-//! metadata leader reports them.
+//! The conditions that follow from the metadata alone: addresses that nodes share, and data that one failure would make
+//! unavailable. The metadata leader reports them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -66,18 +66,21 @@ fn shared_address(state: &MetadataState, is_up: impl Fn(NodeId) -> bool) -> Opti
     }
     let (address, nodes) = by_address.into_iter().find(|(_, nodes)| nodes.len() > 1)?;
     Some(format!(
-        "nodes {} advertise the same client address, {address}, so clients cannot reach each of them; give each its own --advertise, and restart it",
+        "nodes {} advertise the same client address, {address}, so clients cannot reach each of them; give each its \
+         own --advertise, and restart it",
         nodes.join(", ")
     ))
 }
 
-/// Ignores topics that have a replica on every node, and internal ones, whose replication factor grows with the cluster.
+/// Ignores topics that have a replica on every node, and internal ones, whose replication factor grows with the
+/// cluster.
 fn few_replicas(state: &MetadataState) -> Option<String> {
     let enough = state.staying().min(3);
     let is_exposed = |topic: &&TopicRow| (topic.config.replication_factor as usize) < enough && !topic.name.is_system();
     let names = list(state.topics().filter(is_exposed).map(|topic| &topic.name))?;
     Some(format!(
-        "the loss of one node would stop {names}, and with one replica, the loss of a disk also loses records; see `quorate topic alter TOPIC --replication-factor {enough}`"
+        "the loss of one node would stop {names}, and with one replica, the loss of a disk also loses records; see \
+         `quorate topic alter TOPIC --replication-factor {enough}`"
     ))
 }
 
@@ -104,7 +107,8 @@ fn rack_tolerance(state: &MetadataState, voters: &[NodeId]) -> Option<String> {
         None => (essential_rack(state, voters)?, "changes of the metadata".to_owned()),
     };
     Some(format!(
-        "the loss of rack {rack} would stop {what}; make sure that the other racks have enough working nodes, and run `quorate cluster rebalance`"
+        "the loss of rack {rack} would stop {what}; make sure that the other racks have enough working nodes, and run \
+         `quorate cluster rebalance`"
     ))
 }
 

@@ -1,7 +1,8 @@
 //! Chooses the polls that also ask for the offsets of partitions without a replica on this node. Pure.
 //!
-//! These offsets only serve reports, and their number grows with the whole cluster. All nodes are asked at the same time, so
-//! that the replicas of a partition can be compared. The pause after such a round follows the number of statuses that it brought.
+//! These offsets only serve reports, and their number grows with the whole cluster. All nodes are asked at the same
+//! time, so that the replicas of a partition can be compared. The pause after such a round follows the number of
+//! statuses that it brought.
 
 use std::{collections::BTreeSet, time::Duration};
 

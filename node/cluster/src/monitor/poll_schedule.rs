@@ -1,7 +1,7 @@
 //! Chooses when to poll the nodes that the failure detector does not watch. Pure.
 //!
-//! They are all polled at the same time, every few seconds. In between, a node whose state has changed polls them once and says
-//! so, which makes them poll it.
+//! They are all polled at the same time, every few seconds. In between, a node whose state has changed polls them once
+//! and says so, which makes them poll it.
 
 use std::collections::BTreeSet;
 

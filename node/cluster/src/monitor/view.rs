@@ -298,7 +298,8 @@ impl JoinedNode {
         Ok(self.metadata.state().topic_options(request.topic).clone())
     }
 
-    /// Waits until this node has applied the metadata that a client has seen. Fails if it applies no metadata at present.
+    /// Waits until this node has applied the metadata that a client has seen. Fails if it applies no metadata at
+    /// present.
     ///
     /// # Errors
     /// [`ErrorCode::Unavailable`], so that the client tries another node.

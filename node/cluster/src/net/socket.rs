@@ -1,7 +1,8 @@
 //! A TCP stream that can move to another runtime.
 //!
-//! A Tokio socket learns of incoming data from the runtime that created it, whichever runtime reads it. The stream may be
-//! wrapped in TLS by the time that its purpose is known, so it moves automatically, when a marked thread first uses it.
+//! A Tokio socket learns of incoming data from the runtime that created it, whichever runtime reads it. The stream may
+//! be wrapped in TLS by the time that its purpose is known, so it moves automatically, when a marked thread first uses
+//! it.
 
 use std::{
     cell::Cell,

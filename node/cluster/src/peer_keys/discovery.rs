@@ -66,6 +66,7 @@ pub(crate) async fn register(cluster: &Cluster, node: NodeId, key: NodeKey) -> R
 pub(crate) async fn adopt(keyring: Arc<Keyring>, row: PeersRow) {
     let adopted = tokio::task::spawn_blocking(move || keyring.adopt(&row)).await;
     if let Ok(Err(error)) = adopted {
-        tracing::error!(%error, "cannot save the keys of the other nodes; after a restart, this node will use the previous keys");
+        tracing::error!(%error, "cannot save the keys of the other nodes; after a restart, this node will use the \
+             previous keys");
     }
 }

@@ -36,7 +36,8 @@ pub(crate) async fn migrate_connections(joined: Arc<JoinedNode>) {
                 Err(error) => {
                     let why = error.to_string();
                     if last_errors.get(&node) != Some(&why) {
-                        tracing::warn!(%node, why, "cannot reach a node over TLS; the cluster continues without TLS until this succeeds");
+                        tracing::warn!(%node, why, "cannot reach a node over TLS; the cluster continues without TLS \
+                             until this succeeds");
                         last_errors.insert(node, why);
                     }
                 }

@@ -246,8 +246,8 @@ pub(crate) trait PeerApi {
     async fn erase(partition: PartitionId, index: u64) -> bool;
     /// Since version 14: returns those of the node's replicas that lack retained records after a snapshot.
     async fn incomplete_replicas(replicas: Vec<ReplicaId>) -> Result<Vec<ReplicaId>, PeerFailure>;
-    /// Since version 15: delivers a request between the coordinator and a participant of a transaction. The broker layer
-    /// defines its encoding.
+    /// Since version 15: delivers a request between the coordinator and a participant of a transaction. The broker
+    /// layer defines its encoding.
     async fn transaction_call(request: Bytes) -> Result<Bytes, PeerFailure>;
     /// Since version 15: returns the last stable offsets of the partitions with open transactions that the node leads.
     async fn stable_ends() -> Vec<(PartitionId, u64)>;
@@ -255,10 +255,11 @@ pub(crate) trait PeerApi {
     async fn archive_call(request: Bytes) -> Result<Bytes, PeerFailure>;
     /// Since version 17: like `report_with_machine`, plus the node's fitness.
     async fn report_with_vitals() -> Result<(NodeReport, Listeners, Machine, Vitals), PeerFailure>;
-    /// Since version 17: replaces a damaged node by a new one with the same key. Also returns the keys of all nodes. A repeated request
-    /// returns the same IDs, and one that was rejected may succeed later.
+    /// Since version 17: replaces a damaged node by a new one with the same key. Also returns the keys of all nodes. A
+    /// repeated request returns the same IDs, and one that was rejected may succeed later.
     async fn rejoin(request: Rejoin) -> Result<(Joined, PeersRow), PeerFailure>;
-    /// Since version 17: returns the offsets after the last committed record on the node's replicas of these partitions.
+    /// Since version 17: returns the offsets after the last committed record on the node's replicas of these
+    /// partitions.
     async fn record_ends(partitions: BTreeSet<PartitionId>) -> BTreeMap<PartitionId, Range<u64>>;
     /// Since version 17: checks the keys in the node's replicas of these topics. The flag is true for a leader.
     async fn key_placements(topics: BTreeSet<TopicId>) -> Vec<(PartitionId, KeyPlacement, bool)>;

@@ -71,7 +71,8 @@ impl RpcPool {
         }
     }
 
-    /// Returns the unauthenticated clients that a node has seen, or `None` if it does not respond or runs an older build.
+    /// Returns the unauthenticated clients that a node has seen, or `None` if it does not respond or runs an older
+    /// build.
     pub async fn anonymous_clients(&self, node: NodeId, timeout: Duration) -> Option<Vec<AnonymousClient>> {
         let peer = self.get(node).await.ok().filter(|peer| peer.version >= SINCE)?;
         peer.anonymous_clients(within(timeout)).await.ok()?.ok()

@@ -12,11 +12,13 @@ use parking_lot::RwLock;
 use quorate_cluster_config::NodeId;
 use tokio::time::Instant;
 
-/// A node whose tasks run later than this on average is overloaded. A request passes through about ten tasks on the two nodes.
+/// A node whose tasks run later than this on average is overloaded. A request passes through about ten tasks on the two
+/// nodes.
 const LATENESS_TOLERATED: Duration = Duration::from_millis(25);
 /// The greatest factor by which an overloaded node extends its timeouts.
 pub(crate) const EXTENSION_MAX: u32 = 8;
-/// The longest round trip that counts as distance. A node that responds later is slow, and timeouts do not follow it further.
+/// The longest round trip that counts as distance. A node that responds later is slow, and timeouts do not follow it
+/// further.
 const ROUND_TRIP_MAX: Duration = Duration::from_millis(500);
 /// A request may take four round trips to connect with TLS, one for itself, and one for the majority that it waits for.
 const ROUND_TRIPS_PER_REQUEST: u32 = 6;
@@ -109,7 +111,8 @@ impl Delays {
         self.0.write().links.entry(node).or_insert_with(|| Link::new(now)).record(time, now);
     }
 
-    /// Forgets all but these nodes, and finds the farthest. A node that was slow before it died must not delay its own failover.
+    /// Forgets all but these nodes, and finds the farthest. A node that was slow before it died must not delay its own
+    /// failover.
     pub(crate) fn update(&self, nodes: &BTreeSet<NodeId>, suspects: &BTreeSet<NodeId>) {
         let mut measured = self.0.write();
         measured.links.retain(|node, _| nodes.contains(node));

@@ -21,8 +21,8 @@ pub enum Expulsion {
     Removed,
     /// The other nodes report that it was removed, but it was never asked to leave: it was declared dead.
     Disowned,
-    /// It cannot use its data, for the given reason: its build does not support the metadata, its copy is corrupt, or a directory was
-    /// replaced.
+    /// It cannot use its data, for the given reason: its build does not support the metadata, its copy is corrupt, or a
+    /// directory was replaced.
     NotUnderstood(String),
     /// The other nodes accept another process as this node, which runs at this peer address.
     Displaced(Address),

@@ -27,8 +27,8 @@ const CHECKSUM_AT: usize = 60;
 /// 11 forwarded clients, and 12 machine details in reports.
 /// Version 13 added leadership transfers on request, the progress of the metadata replicas, and announcements.
 /// Version 14 added erasure and the query for incomplete replicas.
-/// Version 15 added transactions, version 16 the archive, version 17 self-healing, and version 18 the query whether a node has caught up
-/// and the changes of statuses.
+/// Version 15 added transactions, version 16 the archive, version 17 self-healing, and version 18 the query whether a
+/// node has caught up and the changes of statuses.
 pub const PEER_VERSIONS: PeerVersions = PeerVersions { min: 7, max: 18 };
 /// The first version that accepts clients forwarded by another node.
 const CLIENTS_SINCE: u16 = 11;

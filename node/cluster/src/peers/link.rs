@@ -82,7 +82,8 @@ pub(super) async fn connect_by_key(
     dialer.dial(address, ConnectMode::Tls(Expected::Key(key)), us, Some(to), purpose).await
 }
 
-/// Keeps using an address only if a member of a cluster is there. The name of a whole cluster may also lead a joining node to itself.
+/// Keeps using an address only if a member of a cluster is there. The name of a whole cluster may also lead a joining
+/// node to itself.
 fn settle(attempt: ConnectAttempt, them: Greeting) {
     if them.node.is_some() {
         attempt.succeed();

@@ -153,7 +153,8 @@ impl RpcPool {
         if let Some(client) = slot.usable() {
             return Ok(client.clone());
         }
-        // All callers that have waited for an attempt share its failure. Otherwise each would wait for its own timeout in turn.
+        // All callers that have waited for an attempt share its failure. Otherwise each would wait for its own timeout
+        // in turn.
         if slot.failed.is_some_and(|failed| failed > asked) || slot.backoff.waits(Instant::now()) {
             return Err(format!("node {node} was unreachable on the last attempt"));
         }

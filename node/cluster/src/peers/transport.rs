@@ -18,8 +18,8 @@ use super::{
     rpc::{RpcPool, within},
 };
 
-/// A node has one append lane to each peer for each this many worker threads, up to the maximum. One task receives, decrypts and
-/// verifies all bytes of a lane.
+/// A node has one append lane to each peer for each this many worker threads, up to the maximum. One task receives,
+/// decrypts and verifies all bytes of a lane.
 const WORKERS_PER_APPEND_LANE: usize = 4;
 const APPEND_LANES_MAX: usize = 4;
 

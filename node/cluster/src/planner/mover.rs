@@ -23,8 +23,8 @@ use crate::{
 
 /// The interval between passes over all reassignments.
 const INTERVAL: Duration = Duration::from_millis(250);
-/// The same while more reassignments are waiting than are driven concurrently, and steps complete. Small replicas would otherwise spend most of their
-/// time between two steps.
+/// The same while more reassignments are waiting than are driven concurrently, and steps complete. Small replicas would
+/// otherwise spend most of their time between two steps.
 const BACKLOG_INTERVAL: Duration = Duration::from_millis(20);
 /// The number of replicas copied to one node concurrently. They share the catch-up rate limit.
 const ARRIVING_AT_ONCE: usize = 4;

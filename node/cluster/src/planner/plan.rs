@@ -150,8 +150,8 @@ fn understood_by_all(joined: &JoinedNode, state: &MetadataState, level: u32) -> 
     registered.chain(of_metadata.filter(|node| !state.is_shunned(*node))).all(supports_level)
 }
 
-/// Returns the nodes that cannot store records, and are neither leaving nor rebuilt. A rebalance does not end without them.
-/// Unless they are only full, it moves nothing meanwhile, since that might have to be undone.
+/// Returns the nodes that cannot store records, and are neither leaving nor rebuilt. A rebalance does not end without
+/// them. Unless they are only full, it moves nothing meanwhile, since that might have to be undone.
 ///
 /// A node with a successor at its address counts until it is removed: see [`MetadataState::may_lack_its_volume`].
 pub(crate) fn awaited(joined: &JoinedNode, state: &MetadataState) -> Vec<NodeId> {

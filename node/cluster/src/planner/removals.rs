@@ -27,7 +27,9 @@ fn waits(state: &MetadataState) -> Option<Condition> {
     dead.find_map(|node| {
         let topic = &state.topics().find(|topic| is_lost(topic, node))?.name;
         let message = format!(
-            "it was declared dead, but partitions of {topic} have no other replica, so its removal is blocked: their records would be lost with it; if the node can be restarted, keep it (`quorate node remove {node} --cancel`), otherwise delete the topic, which also deletes the records of its other partitions"
+            "it was declared dead, but partitions of {topic} have no other replica, so its removal is blocked: their \
+             records would be lost with it; if the node can be restarted, keep it (`quorate node remove {node} \
+             --cancel`), otherwise delete the topic, which also deletes the records of its other partitions"
         );
         Some(Condition { node, kind: "removal_waits".to_owned(), unhealthy: true, message })
     })

@@ -54,7 +54,9 @@ impl SuspectReplicas {
                 self.held.remove(node);
             } else if self.held.insert(*node) {
                 // Its disk is probably not mounted, or it runs the wrong build. New replicas do not help then.
-                tracing::warn!(%node, of_node, all, "not replacing the suspect replicas of a node because there are too many; check that its disk is mounted and that it runs the correct build, then restart or remove the node");
+                tracing::warn!(%node, of_node, all, "not replacing the suspect replicas of a node because there are \
+                     too many; check that its disk is mounted and that it runs the correct build, then restart or \
+                     remove the node");
             }
             if is_held || state.move_of(*partition).is_some() {
                 continue;

@@ -39,7 +39,8 @@ pub(crate) async fn keep_metadata_voters(joined: Arc<JoinedNode>) {
         let vitals = joined.vitals();
         let members = group.members();
         let heard = |node: NodeId| {
-            // Only a voter gets the benefit of the doubt. A new leader would otherwise take long-dead nodes for candidates.
+            // Only a voter gets the benefit of the doubt. A new leader would otherwise take long-dead nodes for
+            // candidates.
             if !members.voters.values().any(|voter| *voter == node) && !joined.peer_statuses.is_up(node) {
                 return false;
             }
@@ -123,8 +124,8 @@ fn next_step(
     switch(add, drop)
 }
 
-/// Returns the greatest useful number of voters. A vote on a lost node raises the majority without ever contributing to it, so the
-/// group grows only for live nodes, and shrinks once lost ones are rebuilt.
+/// Returns the greatest useful number of voters. A vote on a lost node raises the majority without ever contributing to
+/// it, so the group grows only for live nodes, and shrinks once lost ones are rebuilt.
 fn voters_max(candidates: &[NodeLoad], state: &MetadataState, voters: usize) -> usize {
     let counts = |load: &&NodeLoad| match voters > VOTERS_MIN {
         true => !state.healing().rebuilds.contains_key(&load.node),

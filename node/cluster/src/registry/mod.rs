@@ -368,7 +368,9 @@ impl Replicas {
             .await
             .map_err(|error| error.to_string())?
             .map_err(|error| error.to_string())?;
-        tracing::warn!(replica = %record.replica, group = %record.group, directory = %directory.display(), "a replica was set aside: its files are kept but no longer used; delete the directory when you no longer need them");
+        tracing::warn!(replica = %record.replica, group = %record.group, directory = %directory.display(),
+            "a replica was set aside: its files are kept but no longer used; delete the directory when you no longer \
+             need them");
         Ok(())
     }
 

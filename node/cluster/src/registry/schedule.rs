@@ -14,7 +14,8 @@ use quorate_raft::Watcher;
 
 use super::Replicas;
 
-/// The period in which every replica is checked once. With more replicas than [`CHECKS_PER_ROUND_MAX`], that takes longer.
+/// The period in which every replica is checked once. With more replicas than [`CHECKS_PER_ROUND_MAX`], that takes
+/// longer.
 const ROUND: Duration = Duration::from_secs(30);
 pub(crate) const CHECKS_PER_ROUND_MAX: usize = 1_000;
 

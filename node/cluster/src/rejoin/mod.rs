@@ -1,7 +1,8 @@
 //! The return of a node whose metadata log, key-value store or journal is corrupt.
 //!
-//! It may have forgotten votes and entries, so it never uses its IDs again. The cluster gives it new ones, and only then does it set its
-//! files aside. Each step is recorded in the file `membership`, so that a crash repeats at most that step.
+//! It may have forgotten votes and entries, so it never uses its IDs again. The cluster gives it new ones, and only
+//! then does it set its files aside. Each step is recorded in the file `membership`, so that a crash repeats at most
+//! that step.
 
 pub(crate) mod membership;
 pub(crate) mod set_aside;
@@ -31,7 +32,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The time after which a node that gets no new identity reads its data again.
 const RECHECK_AFTER: Duration = Duration::from_secs(60);
 
-/// A node's record of its membership, from which it can rejoin. The methods block, which is harmless while the node serves nothing.
+/// A node's record of its membership, from which it can rejoin. The methods block, which is harmless while the node
+/// serves nothing.
 #[derive(Debug)]
 pub struct Rejoiner(Membership);
 
@@ -50,13 +52,15 @@ impl Rejoiner {
         self.0.others.len() >= 2 && data_dir.node_key().exists()
     }
 
-    /// Returns true if the node has asked to rejoin. The cluster may have given up its ID, although no response has arrived.
+    /// Returns true if the node has asked to rejoin. The cluster may have given up its ID, although no response has
+    /// arrived.
     #[must_use]
     pub fn has_asked(&self) -> bool {
         matches!(self.0.step, Step::Asking(_))
     }
 
-    /// Returns true if the key-value store is the one that had the node's identity, and not one that was created on an empty mount point.
+    /// Returns true if the key-value store is the one that had the node's identity, and not one that was created on an
+    /// empty mount point.
     #[must_use]
     pub fn has_same_store(&self, config: &NodeConfig) -> bool {
         self.0.store_id.is_some() && self.0.store_id == store_id(&config.data_dir)
@@ -81,7 +85,8 @@ impl Rejoiner {
         self.0.save(data_dir.pins().root().check()?)
     }
 
-    /// Asks the other nodes for a new identity until they grant it, or until it is time to check whether the data is still corrupt.
+    /// Asks the other nodes for a new identity until they grant it, or until it is time to check whether the data is
+    /// still corrupt.
     ///
     /// # Errors
     /// If the key of the node cannot be read, or the record cannot be written.
@@ -125,7 +130,8 @@ impl Rejoiner {
             if why != reported {
                 tracing::warn!(
                     why,
-                    "waiting to rejoin the cluster; no data has been changed; do not stop other nodes meanwhile; to replace this node by hand, see docs/operations/operating.md"
+                    "waiting to rejoin the cluster; no data has been changed; do not stop other nodes meanwhile; to \
+                     replace this node by hand, see docs/operations/operating.md"
                 );
                 report_progress(format_args!("waiting to rejoin the cluster: {why}"));
                 reported = why;

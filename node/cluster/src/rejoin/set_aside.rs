@@ -1,4 +1,5 @@
-//! The files of a damaged node's previous identity. They get a prefix and stay in their directories, which may be mount points.
+//! The files of a damaged node's previous identity. They get a prefix and stay in their directories, which may be mount
+//! points.
 
 use std::{io, path::Path, sync::Arc, time::Duration};
 
@@ -43,7 +44,8 @@ pub(crate) fn exist(joined: &JoinedNode) -> bool {
 /// Reports such files until an operator has deleted them.
 pub(crate) async fn report_set_aside(joined: Arc<JoinedNode>) {
     let message = format!(
-        "it has set aside the corrupt data of its previous ID; once the cluster is healthy, or if the rebuild needs the space, delete {}/*/{PREFIX}* and check the disk",
+        "it has set aside the corrupt data of its previous ID; once the cluster is healthy, or if the rebuild needs \
+         the space, delete {}/*/{PREFIX}* and check the disk",
         joined.config.data_dir.display()
     );
     loop {

@@ -38,7 +38,8 @@ struct Indexed {
 }
 
 impl JoinedNode {
-    /// Returns true if another node still builds the index of a partition from the archive. As the leader, it would delay conditions.
+    /// Returns true if another node still builds the index of a partition from the archive. As the leader, it would
+    /// delay conditions.
     pub(crate) fn is_indexing(&self, node: NodeId, group: GroupId) -> bool {
         matches!(group, GroupId::Partition(id) if self.healing.reported(node, |vitals| vitals.indexing.contains(&id)))
     }
@@ -106,7 +107,8 @@ async fn index_records(joined: &Arc<JoinedNode>, failures: &Failures) {
     }
 }
 
-/// Indexes all of these replicas once, and then those that change. Returns at `end`, or soon if another replica needs an index.
+/// Indexes all of these replicas once, and then those that change. Returns at `end`, or soon if another replica needs
+/// an index.
 async fn index_until(
     joined: &JoinedNode,
     local: &BTreeMap<ReplicaId, &Indexed>,
@@ -179,8 +181,9 @@ async fn report(joined: &JoinedNode, indexed: &[Indexed], mut problems: BTreeMap
     for Indexed { replica, partition, partitions } in indexed.iter().filter(|of| of.replica.check_leader().is_ok()) {
         if let Some(offset) = replica.key_index_status(*partitions).await.ok().and_then(|status| status.misplaced) {
             problems.entry(*partition).or_insert(format!(
-                "has found a key of another partition at offset {offset}, so reads and conditions are rejected; copy the \
-                 records to a new topic with the default partitioner, in the order of their timestamps, or remove the index"
+                "has found a key of another partition at offset {offset}, so reads and conditions are rejected; copy \
+                 the records to a new topic with the default partitioner, in the order of their timestamps, or remove \
+                 the index"
             ));
         }
     }

@@ -1,7 +1,8 @@
 //! Finds indexed topics that have a key outside its partition, where a read of the key would miss it.
 //!
-//! Leaders reject such records, so only those from before the index matter. Each node asks all leaders before it first uses the index,
-//! and then in the background. A partition without a leader keeps its last result, so that it does not block the others.
+//! Leaders reject such records, so only those from before the index matter. Each node asks all leaders before it first
+//! uses the index, and then in the background. A partition without a leader keeps its last result, so that it does not
+//! block the others.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -37,8 +38,9 @@ impl JoinedNode {
         self.known_key_placement(topic)
     }
 
-    /// Returns the placement in those partitions of the topics that this node leads, unless their index has failed. The flag is
-    /// false for a follower, which responds in a tiered topic, because a new leader may need hours for its index.
+    /// Returns the placement in those partitions of the topics that this node leads, unless their index has failed. The
+    /// flag is false for a follower, which responds in a tiered topic, because a new leader may need hours for its
+    /// index.
     pub(crate) async fn own_key_placements(
         &self,
         topics: &BTreeSet<TopicId>,

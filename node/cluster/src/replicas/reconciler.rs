@@ -82,7 +82,8 @@ async fn read_records(joined: &JoinedNode, replicas: Vec<ReplicaId>) -> Option<V
     tokio::task::spawn_blocking(read).await.ok()?.ok()
 }
 
-/// Returns the replicas of this node that have a tombstone, and the records of those that are not deleted or set aside yet.
+/// Returns the replicas of this node that have a tombstone, and the records of those that are not deleted or set aside
+/// yet.
 async fn with_tombstones(joined: &JoinedNode, state: &MetadataState) -> Option<(Vec<ReplicaId>, Vec<ReplicaRecord>)> {
     let replicas = Vec::from_iter(state.tombstones_of(joined.identity.node).map(|tombstone| tombstone.replica));
     let mut records = read_records(joined, replicas.clone()).await?;
@@ -109,7 +110,8 @@ async fn reconcile_once(joined: &Arc<JoinedNode>, state: &MetadataState, reconci
     done
 }
 
-/// Deletes the replicas that have a tombstone, and returns true if all are gone. Returns `None` if the store has failed.
+/// Deletes the replicas that have a tombstone, and returns true if all are gone. Returns `None` if the store has
+/// failed.
 async fn remove_replicas(joined: &JoinedNode, state: &MetadataState) -> Option<bool> {
     let (_, records) = with_tombstones(joined, state).await?;
     let mut done = true;
@@ -206,7 +208,9 @@ async fn recover(joined: &Arc<JoinedNode>, records: &[ReplicaRecord], row: &Reco
     };
     match joined.replicas.recover_alone(record, (row.to.replica, row.to.node)).await {
         Ok(()) => {
-            tracing::warn!(%partition, replica = %row.to.replica, log_end_offset = row.decided.log_end_offset, high_watermark = row.decided.high_watermark, lost = row.lost.len(), "recovered a partition from this node's replica alone, as requested; records that only the lost replicas had are lost");
+            tracing::warn!(%partition, replica = %row.to.replica, log_end_offset = row.decided.log_end_offset, high_watermark = row.decided.high_watermark, lost = row.lost.len(),
+                "recovered a partition from this node's replica alone, as requested; records that only the lost \
+                 replicas had are lost");
             true
         }
         Err(error) => {

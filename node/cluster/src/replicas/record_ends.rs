@@ -32,7 +32,8 @@ impl JoinedNode {
         placed.iter().find_map(|placed| self.replicas.running(placed.replica))
     }
 
-    /// Returns the ends on this node's replicas. If a search fails or times out, the last stable offset is an upper bound.
+    /// Returns the ends on this node's replicas. If a search fails or times out, the last stable offset is an upper
+    /// bound.
     pub(crate) async fn own_record_ends(
         &self,
         partitions: &BTreeSet<PartitionId>,

@@ -1,5 +1,5 @@
-//! Reopens replicas that have stopped or could not start, once the cause may be gone: a shortage, an I/O error, or damage that has
-//! been repaired since. Opening a log rewrites whatever a failed sync may have lost.
+//! Reopens replicas that have stopped or could not start, once the cause may be gone: a shortage, an I/O error, or
+//! damage that has been repaired since. Opening a log rewrites whatever a failed sync may have lost.
 
 use std::{
     collections::BTreeMap,

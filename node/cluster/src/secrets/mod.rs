@@ -37,7 +37,8 @@ impl BootstrapSecrets {
                 }
                 (Err(error), None) => return Err(error),
                 (_, Some(Identity { origin: Origin::Formed(_), .. })) => tracing::warn!(
-                    "cluster_secret_file only applies to a new cluster, and this node already belongs to one: run `quorate security status` to see how to require authentication"
+                    "cluster_secret_file only applies to a new cluster, and this node already belongs to one: run \
+                     `quorate security status` to see how to require authentication"
                 ),
                 (_, Some(_)) => {}
             }

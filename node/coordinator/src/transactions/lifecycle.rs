@@ -53,7 +53,8 @@ pub struct Decided {
 }
 
 impl TransactionCoordinator {
-    /// Decides the open transaction of an id, after which its producer continues as `next`. Returns false if none is open.
+    /// Decides the open transaction of an id, after which its producer continues as `next`. Returns false if none is
+    /// open.
     pub(super) fn decide(
         &mut self,
         id: &TransactionalId,

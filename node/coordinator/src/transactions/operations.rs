@@ -166,7 +166,8 @@ impl TransactionCoordinator {
         let new: BTreeSet<PartitionId> = participants.iter().filter(is_new).copied().collect();
         if known.map_or(0, BTreeSet::len) + new.len() > PARTICIPANTS_PER_TRANSACTION_MAX {
             return Err(TransactionRefusal::LimitReached(format!(
-                "a transaction can write to at most {PARTICIPANTS_PER_TRANSACTION_MAX} partitions; use smaller transactions"
+                "a transaction can write to at most {PARTICIPANTS_PER_TRANSACTION_MAX} partitions; use smaller \
+                 transactions"
             )));
         }
         let Unfinished { number, .. } = *entry.unfinished.get_or_insert_with(|| Unfinished {

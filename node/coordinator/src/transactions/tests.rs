@@ -272,8 +272,8 @@ fn participants_and_ids_are_limited() {
 }
 
 proptest! {
-    /// Any request may be late or repeated, and the coordinator may change at any time. Each producer epoch has at most one
-    /// transaction, whose markers all agree with each other and with what its producer is told.
+    /// Any request may be late or repeated, and the coordinator may change at any time. Each producer epoch has at most
+    /// one transaction, whose markers all agree with each other and with what its producer is told.
     #[test]
     fn outcomes_never_change(steps in prop::collection::vec((0..9u8, 0..3usize, 0..3u32), 1..120)) {
         let mut node = Node::default();

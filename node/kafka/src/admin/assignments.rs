@@ -1,4 +1,5 @@
-//! Replica assignments of new partitions. The partitions are created as usual, and then reassigned while they are empty.
+//! Replica assignments of new partitions. The partitions are created as usual, and then reassigned while they are
+//! empty.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 

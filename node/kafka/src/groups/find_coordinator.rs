@@ -25,8 +25,8 @@ use crate::{
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 
-/// The longest wait for the election of a transaction coordinator. The first request creates the transactions topic, and
-/// some clients give up after a few quick attempts.
+/// The longest wait for the election of a transaction coordinator. The first request creates the transactions topic,
+/// and some clients give up after a few quick attempts.
 const ELECTION_WAIT_MAX: Duration = Duration::from_secs(2);
 const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(20);
 

@@ -156,7 +156,8 @@ pub(super) fn not_upgraded(error: impl std::fmt::Display) -> KafkaError {
     KafkaError::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, error.to_string())
 }
 
-/// Returns the error for input that older builds reject with `code`. It is retriable if the level is about to be raised.
+/// Returns the error for input that older builds reject with `code`. It is retriable if the level is about to be
+/// raised.
 pub(super) fn below_level(code: ErrorCode, not_yet: &LevelTooLow) -> KafkaError {
     if not_yet.older.is_empty() { not_upgraded(not_yet) } else { KafkaError::new(code, not_yet.to_string()) }
 }

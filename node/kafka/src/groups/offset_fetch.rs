@@ -1,7 +1,7 @@
 //! OffsetFetch: returns the committed offsets of groups.
 //!
-//! A consumer that starts at a committed offset while a transaction is about to replace it processes records twice. Such
-//! an offset is unstable (KIP-447).
+//! A consumer that starts at a committed offset while a transaction is about to replace it processes records twice.
+//! Such an offset is unstable (KIP-447).
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

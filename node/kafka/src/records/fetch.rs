@@ -75,7 +75,8 @@ struct PartitionFetch {
     /// The end of the visible records at the last refresh: the high watermark, or the last stable offset.
     visible_end: u64,
     records: HeldRecords,
-    /// Set while its records are throttled, or on their way from the archive. The other partitions do not wait for that.
+    /// Set while its records are throttled, or on their way from the archive. The other partitions do not wait for
+    /// that.
     delay: Option<Delay>,
     /// Set if a follower serves the partition.
     follower: Option<LocalFollower>,
@@ -115,8 +116,8 @@ pub(crate) async fn respond(session: &Session, joined: &Arc<JoinedNode>, frame: 
 
 /// Returns true if the request may be from a client that delivers transaction markers as records.
 ///
-/// kafka-go's reader fetches one partition, with the same limit for it and for the response. Other clients of these versions
-/// read [`Gaps::FilledBehind`] correctly, too, but Sarama would cross a gap one offset at a time.
+/// kafka-go's reader fetches one partition, with the same limit for it and for the response. Other clients of these
+/// versions read [`Gaps::FilledBehind`] correctly, too, but Sarama would cross a gap one offset at a time.
 fn may_deliver_markers(version: i16, request: &FetchRequest) -> bool {
     let mut limits = request.topics.iter().flat_map(|topic| &topic.partitions).map(|of| of.partition_max_bytes);
     let has_one_limit = limits.next() == Some(request.max_bytes) && limits.next().is_none();
@@ -295,8 +296,8 @@ impl PartitionFetch {
                 // The client may have read further on the leader. The fetch then waits for this replica.
                 return Ok(reader.visible_end());
             }
-            // If librdkafka gets records of a new epoch while it validates its position, it may seek back and read them twice.
-            // No leader has epoch 0, so a client that sends it does not track epochs.
+            // If librdkafka gets records of a new epoch while it validates its position, it may seek back and read them
+            // twice. No leader has epoch 0, so a client that sends it does not track epochs.
             if u64::try_from(self.leader_epoch).is_ok_and(|known| (1..reader.term()).contains(&known)) {
                 return Err(ErrorCode::FENCED_LEADER_EPOCH.into());
             }

@@ -3,7 +3,8 @@
 //! Consumers send this request after a leader change, and treat a position beyond the returned offset as log
 //! truncation. If the result is not certain, the request therefore fails and they retry.
 //!
-//! ListOffsets does not validate the client's leader epoch: committed records are never lost, so they are the same in every epoch.
+//! ListOffsets does not validate the client's leader epoch: committed records are never lost, so they are the same in
+//! every epoch.
 
 use std::sync::Arc;
 

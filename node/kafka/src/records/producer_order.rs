@@ -80,7 +80,8 @@ impl InFlightGuard {
         if self.follows_another || !may_overtake() {
             return Ok(());
         }
-        let message = "the partition has no earlier batch of this producer; retry those that a previous leader has received first";
+        let message = "the partition has no earlier batch of this producer; retry those that a previous leader has \
+             received first";
         Err(KafkaError::new(ErrorCode::NOT_ENOUGH_REPLICAS, message))
     }
 

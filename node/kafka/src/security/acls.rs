@@ -1,5 +1,5 @@
-//! Permissions represented as Kafka ACLs: principals, and resource patterns for topics, groups, transactional ids and the
-//! cluster.
+//! Permissions represented as Kafka ACLs: principals, and resource patterns for topics, groups, transactional ids and
+//! the cluster.
 //!
 //! Operations are mapped in `acl_operations`, and each ACL API has its own module.
 

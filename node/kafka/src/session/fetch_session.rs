@@ -1,7 +1,7 @@
 //! Fetch sessions (KIP-227): requests and responses list only the partitions that have changed.
 //!
-//! A session belongs to its connection, and only abbreviates messages: each fetch checks all partitions and permissions again. A client
-//! that reconnects starts a new session, as it does after an eviction in Kafka.
+//! A session belongs to its connection, and only abbreviates messages: each fetch checks all partitions and permissions
+//! again. A client that reconnects starts a new session, as it does after an eviction in Kafka.
 
 use std::collections::BTreeMap;
 
@@ -36,8 +36,8 @@ struct Cached {
 }
 
 impl FetchSession {
-    /// Starts, continues or closes a session, and adds the unchanged partitions to the request. An error ends the session, and the
-    /// client then sends a full request.
+    /// Starts, continues or closes a session, and adds the unchanged partitions to the request. An error ends the
+    /// session, and the client then sends a full request.
     pub(crate) fn expand(
         current: Option<Self>,
         request: &mut FetchRequest,
@@ -53,7 +53,8 @@ impl FetchSession {
             None if epoch == 0 => Self { id: rand::random_range(1..=i32::MAX), version, ..Self::default() },
             None if epoch != -1 => return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND),
             None => {
-                // A consumer that is closing its session waits for this response. Without one, kafka-go sends the id -1.
+                // A consumer that is closing its session waits for this response. Without one, kafka-go sends the
+                // id -1.
                 if request.session_id > 0 {
                     request.max_wait_ms = 0;
                 }

@@ -1,8 +1,8 @@
 //! Detects a client that keeps sending to this node although it was told the leader of the partition.
 //!
-//! If a leader changes from A to B and back before librdkafka has moved the partition between its threads, the partition
-//! ends up at B while the client knows A as its leader. It then mistakes B for a preferred replica, and stays there until
-//! the leader changes again. B causes that change by naming itself as the leader in one Metadata response.
+//! If a leader changes from A to B and back before librdkafka has moved the partition between its threads, the
+//! partition ends up at B while the client knows A as its leader. It then mistakes B for a preferred replica, and stays
+//! there until the leader changes again. B causes that change by naming itself as the leader in one Metadata response.
 
 use std::{collections::HashMap, time::Duration};
 

@@ -129,8 +129,8 @@ impl Names {
         Ok(self.access.check(state, Requirement::Cluster(permissions::on_cluster(api)))?)
     }
 
-    /// Parses a transactional id, and checks that the client has the permission that `api` requires and that the cluster
-    /// supports transactions.
+    /// Parses a transactional id, and checks that the client has the permission that `api` requires and that the
+    /// cluster supports transactions.
     pub(crate) fn transactional_id(
         &self,
         state: &MetadataState,
@@ -247,7 +247,8 @@ impl Names {
                 Err(KafkaError::new(ErrorCode::INVALID_REGULAR_EXPRESSION, message))
             }
             Some(stream) => {
-                // An unmatched parenthesis would otherwise end the group, and an unterminated quote would include its end.
+                // An unmatched parenthesis would otherwise end the group, and an unterminated quote would include its
+                // end.
                 check_pattern(&pattern)?;
                 Ok(format!("{}/(?:{})", stream.as_str().replace('.', "\\."), expand_quotes(&pattern)))
             }

@@ -46,7 +46,8 @@ pub(crate) fn distinct<T, K: Eq + Hash>(mut items: Vec<T>, key: impl Fn(&T) -> K
     items
 }
 
-/// Pairs each entry of a request with an error if another one has the same `key`. They may contradict each other, so none applies.
+/// Pairs each entry of a request with an error if another one has the same `key`. They may contradict each other, so
+/// none applies.
 pub(crate) fn reject_duplicates<T, K: Eq + Hash>(
     items: Vec<T>,
     key: impl Fn(&T) -> K,

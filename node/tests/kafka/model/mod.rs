@@ -1,5 +1,5 @@
-//! Seeded operations on topics with each permitted combination of settings. After each one, every way to read is compared with a
-//! model. `QUORATE_MODEL_SEED` selects other, longer sequences.
+//! Seeded operations on topics with each permitted combination of settings. After each one, every way to read is
+//! compared with a model. `QUORATE_MODEL_SEED` selects other, longer sequences.
 
 mod log;
 mod reads;

@@ -126,8 +126,8 @@ async fn offsets_need_a_current_producer_and_cannot_be_reset_while_they_are_pend
     server.stop().await;
 }
 
-/// Joins the group as its only member, and returns the member id with the generation or epoch. A classic member does not
-/// fetch its assignment, so its rebalance is not complete.
+/// Joins the group as its only member, and returns the member id with the generation or epoch. A classic member does
+/// not fetch its assignment, so its rebalance is not complete.
 async fn join(client: &mut Client, is_modern: bool) -> (String, i32) {
     if is_modern {
         let request = ConsumerGroupHeartbeatRequest {

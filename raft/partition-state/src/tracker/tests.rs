@@ -104,7 +104,8 @@ fn an_entry_is_not_applied_out_of_order() {
 /// Producer ids from here on stand for idempotency keys.
 const KEYS: i64 = 1 << 62;
 
-/// A batch of one of three producers or with one of three keys, a batch without a producer, or an entry without a batch.
+/// A batch of one of three producers or with one of three keys, a batch without a producer, or an entry without a
+/// batch.
 fn any_frame() -> impl Strategy<Value = Option<(i64, i32, i32, Option<u64>)>> {
     let batch = (0i64..3, 0i32..6, 1i32..3, prop::option::weighted(0.1, 0u64..6));
     let keyed = (KEYS..KEYS + 3, 0i32..2, 1i32..3, prop::option::weighted(0.1, 0u64..6));

@@ -23,7 +23,8 @@ pub enum AppendKind {
         /// If set, the batch is rejected unless the partition ends at this offset.
         expected_end_offset: Option<u64>,
     },
-    /// A batch with an idempotency key in place of a producer. It can be repeated until the partition has forgotten the key.
+    /// A batch with an idempotency key in place of a producer. It can be repeated until the partition has forgotten the
+    /// key.
     Keyed {
         /// If set, the batch is rejected unless the partition ends at this offset.
         expected_end_offset: Option<u64>,
@@ -37,10 +38,11 @@ pub enum AppendKind {
         /// Proof that all nodes can read such batches.
         supported: KeyedBatches,
     },
-    /// A batch from a Kafka client. A new producer may start with any sequence, so the caller must not append a batch after it has
-    /// rejected an earlier one of the same producer: they would be reordered.
+    /// A batch from a Kafka client. A new producer may start with any sequence, so the caller must not append a batch
+    /// after it has rejected an earlier one of the same producer: they would be reordered.
     Kafka {
-        /// If set, the batch is rejected in any other term. Set it to the term of earlier batches while their outcome is unknown.
+        /// If set, the batch is rejected in any other term. Set it to the term of earlier batches while their outcome
+        /// is unknown.
         term: Option<u64>,
         /// Proof that all nodes can read such batches.
         supported: KafkaBatches,
@@ -49,8 +51,8 @@ pub enum AppendKind {
     Transactional {
         /// The transaction.
         enlisted: Enlisted,
-        /// True for a Kafka client, to which the rules of [`Kafka`](Self::Kafka) apply. Any other producer must start each
-        /// epoch with sequence 0.
+        /// True for a Kafka client, to which the rules of [`Kafka`](Self::Kafka) apply. Any other producer must start
+        /// each epoch with sequence 0.
         is_from_kafka: bool,
     },
 }
@@ -134,11 +136,11 @@ impl AppendTicket {
 }
 
 impl PartitionReplica {
-    /// Appends a batch whose checksum and limits have been checked. Consecutive appends keep their order. A retry of a batch that is in
-    /// the log adds no entry.
+    /// Appends a batch whose checksum and limits have been checked. Consecutive appends keep their order. A retry of a
+    /// batch that is in the log adds no entry.
     ///
-    /// `claim` is the caller's share of a memory budget, or `()`. It is dropped once the batch has been applied or rejected and, if it
-    /// is in this replica's log, synced, even if the caller has stopped waiting.
+    /// `claim` is the caller's share of a memory budget, or `()`. It is dropped once the batch has been applied or
+    /// rejected and, if it is in this replica's log, synced, even if the caller has stopped waiting.
     pub async fn append(
         &self,
         kind: AppendKind,
@@ -178,7 +180,8 @@ impl PartitionReplica {
         }
         let append = Append { index: 0, batch: header, kind, expected_end_offset, leader_time_ms };
         if self.refusal(&append).is_some() {
-            // Only the leader may reject, and a later leader must not accept the same batch. So confirm leadership first.
+            // Only the leader may reject, and a later leader must not accept the same batch. So confirm leadership
+            // first.
             if let Err(error) = self.raft.linearize().await {
                 return AppendTicket::Known(Err(error.into()));
             }

@@ -43,8 +43,8 @@ impl PartitionReplica {
         producer.map(ProducerEntry::next_sequence).filter(|next| *next >= 0)
     }
 
-    /// Returns true if the partition would accept a batch although earlier ones may be in flight to a previous leader. Returns false
-    /// for its retry, which clients send only after all earlier batches have an outcome.
+    /// Returns true if the partition would accept a batch although earlier ones may be in flight to a previous leader.
+    /// Returns false for its retry, which clients send only after all earlier batches have an outcome.
     #[must_use]
     pub fn may_overtake(&self, batch: &BatchHeader) -> bool {
         let has_no_sequence = |known: &ProducerEntry| known.epoch == batch.producer_epoch && known.next_sequence() < 0;

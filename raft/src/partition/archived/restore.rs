@@ -1,8 +1,8 @@
 //! Builds the log of a new replica from archived entries, before Raft starts.
 //!
-//! All first replicas of a restored partition build the same log: the archived entries with their original terms and log
-//! indexes, and then the same entries in a much later term. Equal logs let them elect a leader as usual. An interrupted
-//! build leaves a prefix of that log, and continues from there.
+//! All first replicas of a restored partition build the same log: the archived entries with their original terms and
+//! log indexes, and then the same entries in a much later term. Equal logs let them elect a leader as usual. An
+//! interrupted build leaves a prefix of that log, and continues from there.
 
 use std::sync::mpsc;
 

@@ -57,7 +57,8 @@ pub(super) struct Rules {
     pub(super) dirty: Range<u64>,
     /// The offset below which tombstones have expired. It is not above the start of `dirty`.
     pub(super) expired_to: u64,
-    /// The offset from which on no tombstone is removed: the last record, or an undecodable batch that may hold its key.
+    /// The offset from which on no tombstone is removed: the last record, or an undecodable batch that may hold its
+    /// key.
     pub(super) keeps_tombstones_from: u64,
 }
 

@@ -86,8 +86,8 @@ pub enum PassError {
     /// The replica does not lead any more, or no majority responds. This is not a failure of compaction.
     #[error(transparent)]
     Interrupted(#[from] ProposeError),
-    /// A follower or an upload is catching up, and would have to start again after the pass; or a transaction is open. This is not a
-    /// failure either.
+    /// A follower or an upload is catching up, and would have to start again after the pass; or a transaction is open.
+    /// This is not a failure either.
     #[error("a replica or the archive is catching up, or a transaction is open")]
     Postponed,
     /// The log cannot be read.
@@ -161,8 +161,8 @@ impl PartitionReplica {
         None
     }
 
-    /// Runs the pass that is due, if one is. `segment_bytes` is the topic's segment size. Only one pass of a replica may
-    /// run at a time. It can be cancelled at any point.
+    /// Runs the pass that is due, if one is. `segment_bytes` is the topic's segment size. Only one pass of a replica
+    /// may run at a time. It can be cancelled at any point.
     ///
     /// # Errors
     /// See [`PassError`]. No record is lost, and the pass can be tried again.
@@ -241,8 +241,8 @@ impl PartitionReplica {
         let expired_to = |now_ms| compaction.expired_to(ms(policy.delete_retention), now_ms);
         // This counts even if that batch has been trimmed: only this pass finds out whether another one follows.
         let undecodable_at = compaction.last_pass.and_then(|pass| pass.undecodable_at);
-        // Kafka never removes the last record of a partition. Kafka Connect and Faust rely on that: they wait for a record at
-        // the offset before the end. It is removed only if the user has asked for removal.
+        // Kafka never removes the last record of a partition. Kafka Connect and Faust rely on that: they wait for a
+        // record at the offset before the end. It is removed only if the user has asked for removal.
         let keeps_last = plan.reason != PassReason::Requested && policy.max_lag.is_none();
         let last = keeps_last.then(|| committed.stable_end().saturating_sub(1));
         let rules = Rules {

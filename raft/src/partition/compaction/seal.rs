@@ -1,4 +1,5 @@
-//! The `Seal` of a pass, and its wait for the transactions that are open there: only their outcome decides what is copied.
+//! The `Seal` of a pass, and its wait for the transactions that are open there: only their outcome decides what is
+//! copied.
 
 use std::time::Duration;
 
@@ -24,7 +25,8 @@ pub(super) struct PostponedSeal {
 }
 
 impl PartitionReplica {
-    /// Returns the postponed `Seal`, unless another leader may have copied records since, or a newer request follows it.
+    /// Returns the postponed `Seal`, unless another leader may have copied records since, or a newer request follows
+    /// it.
     pub(super) fn postponed_seal(&self) -> Option<PostponedSeal> {
         let seal = self.cleaner.lock().postponed_seal?;
         let request = self.machine.now().compaction.pending?;
@@ -33,8 +35,8 @@ impl PartitionReplica {
 }
 
 impl Pass<'_> {
-    /// Seals the active segment. Returns the log index of the `Seal` if all batches before it can be copied, and the offset
-    /// up to which they can. A requested pass needs all of them, and is postponed otherwise.
+    /// Seals the active segment. Returns the log index of the `Seal` if all batches before it can be copied, and the
+    /// offset up to which they can. A requested pass needs all of them, and is postponed otherwise.
     pub(super) async fn seal(&self) -> Result<(Option<u64>, u64), PassError> {
         let postponed = self.replica.postponed_seal();
         self.replica.cleaner.lock().postponed_seal = None;

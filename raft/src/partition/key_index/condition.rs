@@ -1,7 +1,8 @@
 //! The leader's check of a condition on the last record of a key.
 //!
-//! The log does not store the condition. The check holds for the entry because only this replica appends in its term, the
-//! proposal is bound to that term, and the batch's key lock keeps other batches with the key from coming in between.
+//! The log does not store the condition. The check holds for the entry because only this replica appends in its term,
+//! the proposal is bound to that term, and the batch's key lock keeps other batches with the key from coming in
+//! between.
 
 use std::ops::Range;
 
@@ -42,8 +43,8 @@ pub enum KeyCheck {
 }
 
 impl PartitionReplica {
-    /// Checks that the last record of a key is at `expected`, or that there is none. `batch` has an idempotency key, and
-    /// `partitions` is the partition count of the topic.
+    /// Checks that the last record of a key is at `expected`, or that there is none. `batch` has an idempotency key,
+    /// and `partitions` is the partition count of the topic.
     ///
     /// Waits for the index, and for batches and open transactions that have the key, so the caller needs a deadline.
     ///

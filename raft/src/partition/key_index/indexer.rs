@@ -142,7 +142,8 @@ impl PartitionReplica {
         Ok(true)
     }
 
-    /// Returns the offset before which the segments of a tiered topic may leave the disk, unless no record from `from` on may.
+    /// Returns the offset before which the segments of a tiered topic may leave the disk, unless no record from `from`
+    /// on may.
     fn leaving_before(&self, from: u64) -> u64 {
         let released = self.machine.inspect(|committed| committed.chain.released_end());
         if released.offset <= from {
@@ -152,7 +153,8 @@ impl PartitionReplica {
         segments.iter().rfind(|segment| segment.base_index <= released.index).map_or(0, |segment| segment.base_offset)
     }
 
-    /// Releases the key index, and leaves its files to [`KeyIndexes::remove_unwanted`](quorate_key_index::KeyIndexes::remove_unwanted).
+    /// Releases the key index, and leaves its files to
+    /// [`KeyIndexes::remove_unwanted`](quorate_key_index::KeyIndexes::remove_unwanted).
     pub async fn close_key_index(&self) {
         self.key_indexer.close().await;
     }

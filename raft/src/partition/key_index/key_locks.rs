@@ -133,8 +133,8 @@ impl Drop for KeyLock {
 }
 
 impl PartitionReplica {
-    /// Waits until no earlier batch with a condition on one of these keys is in flight. Each batch of a client that has no
-    /// such condition needs a lock. The caller needs a deadline.
+    /// Waits until no earlier batch with a condition on one of these keys is in flight. Each batch of a client that has
+    /// no such condition needs a lock. The caller needs a deadline.
     pub async fn lock_keys(&self, keys: BatchKeys) -> KeyLock {
         self.key_locks.plain(keys).await
     }

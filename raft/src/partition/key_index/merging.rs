@@ -1,7 +1,7 @@
 //! Merges of the files of the key index.
 //!
-//! The index alone cannot tell that a tombstone has expired, or that a transaction has superseded a record. Once most of its
-//! rows are obsolete, a *sweep* therefore compares all files with the records that compaction has kept.
+//! The index alone cannot tell that a tombstone has expired, or that a transaction has superseded a record. Once most
+//! of its rows are obsolete, a *sweep* therefore compares all files with the records that compaction has kept.
 
 use std::{
     ops::Range,
@@ -17,8 +17,8 @@ use crate::{
 };
 
 impl PartitionReplica {
-    /// Merges files of the key index. Returns false if no merge is due, or it needs more than `free_bytes`. Calls must not
-    /// overlap.
+    /// Merges files of the key index. Returns false if no merge is due, or it needs more than `free_bytes`. Calls must
+    /// not overlap.
     ///
     /// # Errors
     /// If the log cannot be read, or the index cannot be read or written.

@@ -42,7 +42,8 @@ impl RunTables {
 pub struct Fetched {
     /// The batches, in offset order.
     pub frames: Vec<Frame>,
-    /// Present if the read began in the compacted part of the log, or has left out batches. Otherwise they have no gaps.
+    /// Present if the read began in the compacted part of the log, or has left out batches. Otherwise they have no
+    /// gaps.
     pub compacted: Option<CompactedRange>,
     /// A leader epoch for a gap at the end: no earlier record has a greater one, and no later record a smaller one.
     pub end_epoch: Option<i32>,

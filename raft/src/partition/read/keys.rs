@@ -107,8 +107,9 @@ impl PartitionReplica {
         }
     }
 
-    /// Downloads the first archived batches of a query, so that the caller can wait for the store before it claims memory. A read
-    /// ends before any further batch that is not cached. `partitions` is the partition count, if the topic has an index.
+    /// Downloads the first archived batches of a query, so that the caller can wait for the store before it claims
+    /// memory. A read ends before any further batch that is not cached. `partitions` is the partition count, if the
+    /// topic has an index.
     ///
     /// # Errors
     /// If the archive or the index cannot be read.
@@ -324,7 +325,8 @@ impl KeyView<'_> {
         Ok(None)
     }
 
-    /// Returns the offset of the key's last committed record in these offsets. Also returns its batch, if that is `wanted` or had to be read.
+    /// Returns the offset of the key's last committed record in these offsets. Also returns its batch, if that is
+    /// `wanted` or had to be read.
     pub(in crate::partition) async fn last(
         &self,
         mut offsets: Range<u64>,

@@ -27,7 +27,8 @@ pub struct EpochEnd {
 }
 
 impl PartitionReplica {
-    /// Looks for a retained record by its own timestamp. The first lookup of a partition reads all of its batch headers.
+    /// Looks for a retained record by its own timestamp. The first lookup of a partition reads all of its batch
+    /// headers.
     ///
     /// # Errors
     /// When this replica does not lead, no majority responds, or the log cannot be read.
@@ -117,8 +118,8 @@ impl PartitionReplica {
         }
     }
 
-    /// Fails if a lookup may have skipped batches that were purged, because compaction or tiering has moved them. It has
-    /// searched the archive up to the segment `searched_to`.
+    /// Fails if a lookup may have skipped batches that were purged, because compaction or tiering has moved them. It
+    /// has searched the archive up to the segment `searched_to`.
     fn check_not_moved(&self, committed: &Committed, searched_to: Option<SegmentInfo>) -> Result<(), FetchError> {
         let number = |segment: SegmentInfo| segment.number;
         let is_released = self.first_after_released(committed.log_start_offset).map(number) != searched_to.map(number);
@@ -138,7 +139,8 @@ impl PartitionReplica {
     /// When this replica does not lead, no majority responds, or the log cannot be read.
     pub async fn end_of_epoch(&self, epoch: u64) -> Result<EpochEnd, LookupError> {
         for _ in 0..OUTDATED_READS_MAX {
-            // Covers the first entry of the epoch in which this replica leads, so all ends of earlier ones are committed.
+            // Covers the first entry of the epoch in which this replica leads, so all ends of earlier ones are
+            // committed.
             self.raft.linearize().await?;
             if let Some(found) = self.try_end_of_epoch(epoch).await? {
                 return Ok(found);

@@ -1,4 +1,5 @@
-//! The end of the committed records. Markers, aborted batches and removed records can lie between it and the last stable offset.
+//! The end of the committed records. Markers, aborted batches and removed records can lie between it and the last
+//! stable offset.
 
 use std::ops::Range;
 
@@ -18,8 +19,8 @@ pub(super) struct LastGap {
 }
 
 impl PartitionReplica {
-    /// Returns the lowest retained offset from which a reader of committed records gets none. If it is canceled, the next call
-    /// continues its search.
+    /// Returns the lowest retained offset from which a reader of committed records gets none. If it is canceled, the
+    /// next call continues its search.
     ///
     /// # Errors
     /// If the log cannot be read.

@@ -1,4 +1,5 @@
-//! Throttles consumers of old records. A fetch pauses for what the previous one has read, so it holds no memory meanwhile.
+//! Throttles consumers of old records. A fetch pauses for what the previous one has read, so it holds no memory
+//! meanwhile.
 
 use std::{sync::Arc, time::Instant};
 
@@ -17,7 +18,8 @@ const PAUSES_MAX: usize = 64;
 struct ReplayPause {
     offset: u64,
     due: Instant,
-    /// The pause ends early once this offset is committed. However many consumers share the budget, each can then catch up.
+    /// The pause ends early once this offset is committed. However many consumers share the budget, each can then catch
+    /// up.
     until_offset: u64,
 }
 

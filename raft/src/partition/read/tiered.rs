@@ -101,8 +101,8 @@ impl PartitionReplica {
         Ok(reader.read(&chunks, start, bytes_max, self.background()).await?)
     }
 
-    /// Returns the download that a read at `offset` would wait for, if the records have left the disk. It completes in its
-    /// first poll if they are cached, and may be dropped without losing its progress.
+    /// Returns the download that a read at `offset` would wait for, if the records have left the disk. It completes in
+    /// its first poll if they are cached, and may be dropped without losing its progress.
     pub fn download(self: &Arc<Self>, offset: u64) -> Option<BoxFuture<'static, Result<(), FetchError>>> {
         let replica = self.is_released(Seek::Offset(offset)).then(|| self.clone())?;
         Some(Box::pin(async move { replica.read_released(Seek::Offset(offset), 1).await.map(drop) }))

@@ -154,7 +154,8 @@ impl PartitionReplica {
 }
 
 impl Committed {
-    /// Returns true if no open or aborted transaction spans an offset, so that its record is committed whichever batch has it.
+    /// Returns true if no open or aborted transaction spans an offset, so that its record is committed whichever batch
+    /// has it.
     pub(in crate::partition) fn is_surely_committed(&self, offset: u64) -> bool {
         let pages = self.transactions.pages.iter();
         let aborted = self.transactions.aborted.iter();

@@ -68,7 +68,8 @@ impl PartitionReplica {
             store.log().checkpoint(base_index, state.clone());
             *rebuilt = Some(RebuiltCheckpoint { index: base_index, state });
         }
-        // Raft purges once for each snapshot. If the leader sent one while the checkpoint was missing, that had no effect.
+        // Raft purges once for each snapshot. If the leader sent one while the checkpoint was missing, that had no
+        // effect.
         let purged = self.raft.raft().metrics().borrow_watched().purged;
         if let Some(purged) = purged {
             store.clone().purge(purged).await?;

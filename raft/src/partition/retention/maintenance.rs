@@ -11,8 +11,9 @@ use crate::{
 };
 
 impl PartitionReplica {
-    /// Deletes the records before an offset: they are never served again, and whole segments are deleted in the background. Returns
-    /// the log start offset. It is greater than `before` if more was deleted earlier, and never beyond the end.
+    /// Deletes the records before an offset: they are never served again, and whole segments are deleted in the
+    /// background. Returns the log start offset. It is greater than `before` if more was deleted earlier, and never
+    /// beyond the end.
     ///
     /// # Errors
     /// When this replica does not lead, or the outcome is unknown.

@@ -1,5 +1,6 @@
-//! The deletion of records. `policy` decides what a topic retains, and `retain` applies it to the segments, the compacted
-//! `runs` and the `tiered` chunks. `maintenance` and `erasure` then remove the files, as far as `purge` allows.
+//! The deletion of records. `policy` decides what a topic retains, and `retain` applies it to the segments, the
+//! compacted `runs` and the `tiered` chunks. `maintenance` and `erasure` then remove the files, as far as `purge`
+//! allows.
 
 mod erasure;
 mod maintenance;

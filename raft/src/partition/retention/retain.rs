@@ -26,7 +26,8 @@ impl PartitionReplica {
         self.limit_spans(|spans| spans.of_topic = span);
     }
 
-    /// Lets the log reuse the files of trimmed segments, unless the disk is nearly full. Call this regularly on all replicas.
+    /// Lets the log reuse the files of trimmed segments, unless the disk is nearly full. Call this regularly on all
+    /// replicas.
     pub fn allow_recycling(&self, is_allowed: bool) {
         self.raft.store().log().set_recycling(is_allowed && !self.raft.space().is_low());
     }
@@ -96,7 +97,8 @@ impl PartitionReplica {
         }
     }
 
-    /// Makes a replica of a tiered topic seal its segments in time, and returns the first offset that must stay on the disks.
+    /// Makes a replica of a tiered topic seal its segments in time, and returns the first offset that must stay on the
+    /// disks.
     pub async fn retain_locally(&self, retention: &Retention, interval: Duration) -> Option<u64> {
         self.limit_spans(|spans| spans.of_local_retention = retention.stretch(interval));
         self.check_leader().ok()?;
@@ -125,7 +127,8 @@ impl PartitionReplica {
         number.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15)
     }
 
-    /// The own leader time of the first entry of a segment that has one. After the last segment: that of the last committed entry.
+    /// The own leader time of the first entry of a segment that has one. After the last segment: that of the last
+    /// committed entry.
     async fn own_time(&self, segments: &[SegmentInfo], at: usize) -> Option<i64> {
         if let Some(known) =
             segments.get(at).and_then(|segment| self.retention.first_times.lock().get(&segment.number).copied())

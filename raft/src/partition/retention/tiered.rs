@@ -10,7 +10,8 @@ use crate::{
 };
 
 impl PartitionReplica {
-    /// Returns the first offset that `retention` keeps, as far as the chunks before the first of these segments decide it.
+    /// Returns the first offset that `retention` keeps, as far as the chunks before the first of these segments decide
+    /// it.
     pub(super) async fn retained_in_archive(
         &self,
         committed: &Committed,

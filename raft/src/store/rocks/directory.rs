@@ -1,5 +1,5 @@
-//! The directory of a store. RocksDB creates and deletes files by path, also in the background and when it closes, so it gets a path
-//! that keeps its meaning.
+//! The directory of a store. RocksDB creates and deletes files by path, also in the background and when it closes, so
+//! it gets a path that keeps its meaning.
 
 use std::{collections::BTreeSet, fs, io, path::Path};
 

@@ -1,7 +1,8 @@
 //! A lower bound of the flushed writes, kept outside RocksDB.
 //!
-//! RocksDB discards its write-ahead log from the first bad record, because a power failure may have torn the last flush. This bound
-//! tells that from damage to a completed flush. It is written after the flush and never synced, so a crash can only lower it.
+//! RocksDB discards its write-ahead log from the first bad record, because a power failure may have torn the last
+//! flush. This bound tells that from damage to a completed flush. It is written after the flush and never synced, so a
+//! crash can only lower it.
 
 use std::{
     fs::{self, OpenOptions},
@@ -30,8 +31,8 @@ pub(super) fn check(directory: &Path, recovered: u64) -> Result<(), KvError> {
     let bytes = fs::read(&path).unwrap_or_default();
     match bytes.first_chunk().map(|first| u64::from_le_bytes(*first)) {
         Some(flushed) if flushed > recovered && bytes == encode(flushed) => Err(KvError(format!(
-            "Corruption: {} flushed writes are missing; start the node with an empty data directory, or if no other node has its data, \
-             delete {} to accept the loss",
+            "Corruption: {} flushed writes are missing; start the node with an empty data directory, or if no other \
+             node has its data, delete {} to accept the loss",
             flushed - recovered,
             path.display()
         ))),

@@ -1,6 +1,7 @@
 //! A read model in SQLite, fed by a consumer group.
 //!
-//! A group delivers each event at least once. Each row has the offset of its last event, so a repeated event changes nothing.
+//! A group delivers each event at least once. Each row has the offset of its last event, so a repeated event changes
+//! nothing.
 
 use std::time::Duration;
 
@@ -18,7 +19,8 @@ pub struct Projection {
 }
 
 impl Projection {
-    /// Joins a group, whose members must share the database. To rebuild the table, use a new group and an empty database.
+    /// Joins a group, whose members must share the database. To rebuild the table, use a new group and an empty
+    /// database.
     ///
     /// # Errors
     /// Fails if the cluster does not respond, or the table cannot be created.
@@ -29,8 +31,8 @@ impl Projection {
         Ok(Self { member: member.commit_mode(CommitMode::AfterProcessing).build().await?, database })
     }
 
-    /// Applies the events that arrive within `wait`. After an error, drop the projection and start it again: the next step
-    /// would commit the events that it has not applied.
+    /// Applies the events that arrive within `wait`. After an error, drop the projection and start it again: the next
+    /// step would commit the events that it has not applied.
     ///
     /// # Errors
     /// Fails if the events cannot be read, one of them is invalid, or the database fails.

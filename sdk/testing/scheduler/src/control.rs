@@ -50,7 +50,8 @@ pub fn without_clock_cost<T>(observe: impl FnOnce() -> T) -> T {
     result
 }
 
-/// A simulated process: a set of threads that can be paused together. A new thread belongs to the process of its creator.
+/// A simulated process: a set of threads that can be paused together. A new thread belongs to the process of its
+/// creator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Process(u64);
 

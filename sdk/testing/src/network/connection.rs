@@ -142,7 +142,8 @@ impl State {
         Poll::Ready(Ok(size))
     }
 
-    /// Reads the bytes that have arrived. If there are none yet, returns the time at which the next will, if it is known.
+    /// Reads the bytes that have arrived. If there are none yet, returns the time at which the next will, if it is
+    /// known.
     fn read(
         &mut self,
         side: usize,

@@ -58,7 +58,9 @@ impl Condition {
     pub(super) fn parse(text: &str, positions_left: &mut usize) -> Result<Self, String> {
         let (field, rest) = Field::parse(text)?;
         if matches!(field, Field::Topic | Field::Partition | Field::Offset | Field::Headers) {
-            return Err("only key, header.NAME, timestamp_ms, value and its parts can be compared; select partitions and offsets by position".to_owned());
+            return Err("only key, header.NAME, timestamp_ms, value and its parts can be compared; select partitions \
+                 and offsets by position"
+                .to_owned());
         }
         if matches!(field, Field::TimestampUtc | Field::Arrival | Field::ArrivalUtc) {
             return Err("this time cannot be compared; select a range of times with from and until".to_owned());

@@ -9,7 +9,8 @@ const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '\u{ff1d}', '\u{ff0b}', '
 
 /// Returns a quoted cell, or an empty one for null. A `'` makes a spreadsheet treat a formula as text.
 ///
-/// Spreadsheets in some locales split at `;` or tabs and ignore the quotes, so a formula is also escaped after those and after a line break.
+/// Spreadsheets in some locales split at `;` or tabs and ignore the quotes, so a formula is also escaped after those
+/// and after a line break.
 pub(super) fn cell(bytes: Option<&[u8]>) -> String {
     let Some(bytes) = bytes else { return String::new() };
     let bytes = visible_bytes(bytes, "\t\n");

@@ -40,7 +40,11 @@ impl Field {
                         return Err("a name is missing; use a field such as value.user.name".to_owned());
                     }
                     (name, after) if name.trim() == "*" || name.starts_with('-') && after.starts_with(']') => {
-                        return Err("wildcards and negative indexes are not supported; count elements from 0, or use a regular expression".to_owned());
+                        return Err(
+                            "wildcards and negative indexes are not supported; count elements from 0, or use a \
+                             regular expression"
+                                .to_owned(),
+                        );
                     }
                     (name, after) => (name.trim(), after),
                 },
@@ -68,13 +72,15 @@ impl Field {
             ("value", false) => Self::Member(names),
             (time, true) if ["time", "date", "arriv"].iter().any(|start| time.starts_with(start)) => {
                 return Err(format!(
-                    "there is no field {time}; use timestamp_ms, timestamp_utc, arrival_ms, arrival_utc, or value.{time} for a part of a JSON value"
+                    "there is no field {time}; use timestamp_ms, timestamp_utc, arrival_ms, arrival_utc, or \
+                     value.{time} for a part of a JSON value"
                 ));
             }
             _ => {
                 let name = text[..text.len() - rest.len()].trim();
                 return Err(format!(
-                    "there is no field {name}; use key, header.NAME, timestamp_ms, value, or value.{name} for a part of a JSON value"
+                    "there is no field {name}; use key, header.NAME, timestamp_ms, value, or value.{name} for a part \
+                     of a JSON value"
                 ));
             }
         };

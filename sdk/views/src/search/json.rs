@@ -36,12 +36,14 @@ pub(super) fn unquoted(json: &str) -> Cow<'_, str> {
     string.flatten().map_or(json.into(), |text| text.0)
 }
 
-/// Returns true if a value that is this JSON text can be written as it is. A string and null already stand for text and a tombstone.
+/// Returns true if a value that is this JSON text can be written as it is. A string and null already stand for text and
+/// a tombstone.
 pub(super) fn is_embeddable(json: &str) -> bool {
     !json.starts_with(['"', 'n'])
 }
 
-/// Converts the JSON form of a record whose value is an object, an array, a number or a boolean to the form with a string.
+/// Converts the JSON form of a record whose value is an object, an array, a number or a boolean to the form with a
+/// string.
 #[must_use]
 pub fn quote_json_value(line: Bytes) -> Bytes {
     let Some(value) = find(Some(&line), &["value"]).ok().flatten().filter(|value| is_embeddable(value)) else {

@@ -47,8 +47,9 @@ impl Default for RecordLayout {
 }
 
 impl RecordLayout {
-    /// Parses a list such as `offset,key,value.user.name`; without one, the whole record is written. With `has_json_values`, JSON
-    /// output has a value that is a JSON object, array, number or boolean as such, and not as a string.
+    /// Parses a list such as `offset,key,value.user.name`; without one, the whole record is written. With
+    /// `has_json_values`, JSON output has a value that is a JSON object, array, number or boolean as such, and not as a
+    /// string.
     ///
     /// # Errors
     /// A message that names the invalid part.

@@ -13,14 +13,14 @@ use regex_syntax::hir::{Hir, HirKind};
 
 use super::escapes::unescape;
 
-/// The maximum number of characters in the regular expressions of a filter, with their repetitions written out. It bounds
-/// the work per byte, and the memory.
+/// The maximum number of characters in the regular expressions of a filter, with their repetitions written out. It
+/// bounds the work per byte, and the memory.
 pub(super) const POSITIONS_MAX: usize = 1_024;
 /// The memory for one position. A class such as `\w` covers all of Unicode.
 const POSITION_BYTES: usize = 64 << 10;
 const CACHE_BYTES_MIN: usize = 2 << 20;
-/// The product of positions and bytes up to which a search runs without a look at the clock. In the worst case, that takes
-/// a fifth of a second.
+/// The product of positions and bytes up to which a search runs without a look at the clock. In the worst case, that
+/// takes a fifth of a second.
 const UNCHECKED_STEPS_MAX: usize = 16 << 20;
 const CHECK_BYTES: usize = 1_024;
 /// The levels of JSON within JSON strings that are searched.

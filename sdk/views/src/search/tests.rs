@@ -7,7 +7,8 @@ use quorate::Record;
 use super::*;
 use crate::{RecordView, parse_record};
 
-const VALUE: &str = "\u{feff}{\"user\": {\"name\": \"Zo\\u00eb\"},\r\n\t\"id\": 123456789012345678901234567891, \"price\": -2.50, \"a.b\": [1, {\"c\": true}], \"day\": \"2026-01-31\", \"none\": null, \"sum\": \"=1\"}";
+const VALUE: &str = "\u{feff}{\"user\": {\"name\": \"Zo\\u00eb\"},\r\n\t\"id\": 123456789012345678901234567891, \
+     \"price\": -2.50, \"a.b\": [1, {\"c\": true}], \"day\": \"2026-01-31\", \"none\": null, \"sum\": \"=1\"}";
 
 fn record() -> Record {
     Record::new(VALUE, 9).with_key("007").with_header("x.host", "a").with_header("x.host", "web 1")

@@ -1,5 +1,5 @@
-//! While a majority of a partition's replicas is healthy and connected, it accepts writes. If a healthy node has room, it returns to its
-//! full number of replicas. No operator acts until both have been checked.
+//! While a majority of a partition's replicas is healthy and connected, it accepts writes. If a healthy node has room,
+//! it returns to its full number of replicas. No operator acts until both have been checked.
 
 mod fault;
 mod holds;
@@ -77,7 +77,8 @@ impl Operator<'_> {
             if fault.is_damage() {
                 victim = self.rejoin(fault, victim).await?;
             }
-            // After a later rejoin, the replicas are already moving to other nodes. A few may all go to others that are as empty.
+            // After a later rejoin, the replicas are already moving to other nodes. A few may all go to others that are
+            // as empty.
             let must_refill = victim != old && began.elapsed() < REBUILD_AFTER && replicas.len() >= self.members.len();
             if is_rebuilt {
                 tokio::select! {
@@ -115,8 +116,8 @@ impl Operator<'_> {
         self.wait_until_idle().await.map(|()| victim)
     }
 
-    /// Checks that the cluster names the victim, and works without it. Returns the time until all partitions had acknowledged writes
-    /// under other leaders.
+    /// Checks that the cluster names the victim, and works without it. Returns the time until all partitions had
+    /// acknowledged writes under other leaders.
     async fn work_without(&self, victim: u64, producers: &[u32], began: Instant) -> Result<Duration, String> {
         let recorder = self.recorder.ok_or("the clients have stopped")?;
         eventually("the faulty node leads nothing", REACTION_MAX, async || self.leads_nothing(victim).await).await?;
@@ -191,7 +192,8 @@ impl Operator<'_> {
         written.map(drop).map_err(|why| format!("after node {other} has failed too: {why}"))
     }
 
-    /// Waits until the rebuild has ended. Then deletes the files that the victim has set aside, which would block an erasure.
+    /// Waits until the rebuild has ended. Then deletes the files that the victim has set aside, which would block an
+    /// erasure.
     async fn clean_up(
         &mut self,
         fault: LastingFault,

@@ -22,10 +22,10 @@ const FILE_BYTES_MIN: u64 = 64 << 10;
 /// The number of the last compaction entries that may be altered. Earlier ones are rarely still in use.
 const COPIES_MAX: usize = 16;
 
-/// Alters one file of a replica, well before its end: flips a bit, zeroes a block as if it had never been written, or cuts the end
-/// of a sealed segment off. Returns whether the next open of the log would cut it off there, like a torn write. That would be a
-/// bug, since the log states that these bytes were on stable storage. In a compacted log, it usually flips a bit in a
-/// `Survivors` entry or in a table.
+/// Alters one file of a replica, well before its end: flips a bit, zeroes a block as if it had never been written, or
+/// cuts the end of a sealed segment off. Returns whether the next open of the log would cut it off there, like a torn
+/// write. That would be a bug, since the log states that these bytes were on stable storage. In a compacted log, it
+/// usually flips a bit in a `Survivors` entry or in a table.
 ///
 /// # Errors
 /// If no file is large enough, or it cannot be altered.
@@ -80,7 +80,8 @@ fn alter_segment(node: &Node, directory: &Path, before: &Tail, random: &mut Spli
 struct Tail {
     /// The last segment that is not empty. The log may have prepared another file after it.
     segment: u64,
-    /// The position in that segment up to which everything was on stable storage. A frame at least one block after it says so.
+    /// The position in that segment up to which everything was on stable storage. A frame at least one block after it
+    /// says so.
     durable: u64,
     /// The positions of the frames in that segment.
     frames: Vec<u64>,

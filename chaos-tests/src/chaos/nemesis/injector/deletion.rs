@@ -25,7 +25,8 @@ use crate::{
 
 /// The shares of a partition's records that may be deleted, in percent.
 const PERCENT: [u64; 3] = [50, 90, 100];
-/// Written to a partition so that its logs seal their current segments. Twice a segment, since the last one may be new and empty.
+/// Written to a partition so that its logs seal their current segments. Twice a segment, since the last one may be new
+/// and empty.
 const FILL_BYTES: u64 = 2 * SEGMENT_BYTES;
 /// Timeout for the nodes to remove deleted segments. After that, the fault is skipped.
 const GIVEN_UP_MAX: Duration = Duration::from_secs(8);
@@ -41,8 +42,8 @@ impl Injector<'_> {
         self.meanwhile(trim(&admin, recorder, all[choice as usize % all.len()], percent)).await
     }
 
-    /// Makes the other nodes remove entries that a node that is cut off has not received yet. Writes enough to seal the current
-    /// segments, deletes all records, and waits until the other nodes have removed these segments.
+    /// Makes the other nodes remove entries that a node that is cut off has not received yet. Writes enough to seal the
+    /// current segments, deletes all records, and waits until the other nodes have removed these segments.
     pub(super) async fn outrun(&mut self, node: u64) -> Result<(), String> {
         let admin = self.admin.clone();
         let recorder = self.recorder;

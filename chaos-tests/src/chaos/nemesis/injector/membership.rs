@@ -41,7 +41,8 @@ impl Injector<'_> {
         Ok(Action::Drain(node))
     }
 
-    /// Adds a node and waits until it has its first replica. It gets the others while the fault lasts. Returns its number.
+    /// Adds a node and waits until it has its first replica. It gets the others while the fault lasts. Returns its
+    /// number.
     pub(super) async fn grow(&mut self) -> Result<u64, String> {
         if self.cluster.nodes.iter().filter(|node| node.is_running()).count() >= RUNNING_MAX {
             return Err(format!("{RUNNING_MAX} nodes are already running"));
@@ -77,8 +78,8 @@ impl Injector<'_> {
         Ok(Action::Replace(node))
     }
 
-    /// Deletes the disk of a node and starts the node with the same settings. It must get a new id, because it has forgotten its
-    /// votes and the entries that it acknowledged.
+    /// Deletes the disk of a node and starts the node with the same settings. It must get a new id, because it has
+    /// forgotten its votes and the entries that it acknowledged.
     pub(super) async fn wipe(&mut self, node: u64) -> Result<Action, String> {
         self.erase(node)?;
         self.owed.push(Owed::GiveUp(node));
@@ -201,8 +202,8 @@ impl Injector<'_> {
         Ok(())
     }
 
-    /// The replicas of partitions on a node, with their roles. The replica of the metadata is left out: if it were damaged, the
-    /// node would not start and would have to be replaced.
+    /// The replicas of partitions on a node, with their roles. The replica of the metadata is left out: if it were
+    /// damaged, the node would not start and would have to be replaced.
     pub(super) async fn replicas_on(
         &mut self,
         node: u64,

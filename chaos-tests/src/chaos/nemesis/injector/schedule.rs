@@ -12,14 +12,15 @@ use crate::chaos::nemesis::{Action, NemesisKind, State, Step};
 
 /// The interval between connection resets while a reset is in force.
 const RESET_EVERY: Duration = Duration::from_millis(250);
-/// At the end: how long to retry a kind of fault that was never installed, and the longest time for which each then lasts.
+/// At the end: how long to retry a kind of fault that was never installed, and the longest time for which each then
+/// lasts.
 const CATCH_UP_MAX: Duration = Duration::from_secs(15);
 const CATCH_UP_LASTS_MAX: Duration = Duration::from_secs(2);
 
 impl Injector<'_> {
-    /// Runs the plan to its end, or until the history is full, and heals everything. Installing a fault may take seconds. The plan
-    /// then shifts, so that later faults keep their planned length and distance. With `needs_all_kinds`, a kind that
-    /// could never be installed is tried again at the end.
+    /// Runs the plan to its end, or until the history is full, and heals everything. Installing a fault may take
+    /// seconds. The plan then shifts, so that later faults keep their planned length and distance. With
+    /// `needs_all_kinds`, a kind that could never be installed is tried again at the end.
     pub(in crate::chaos) async fn run(mut self, plan: &[Step], needs_all_kinds: bool) -> Injected {
         let began = Instant::now();
         let mut stood_still = Duration::ZERO;
@@ -50,8 +51,8 @@ impl Injector<'_> {
         Injected { journal: self.journal, damaged: self.damaged, failed: self.failed, undone: self.undone }
     }
 
-    /// Tries again to install each kind of fault that was never installed. A log may have been too short to be damaged, or a
-    /// leader unknown.
+    /// Tries again to install each kind of fault that was never installed. A log may have been too short to be damaged,
+    /// or a leader unknown.
     async fn catch_up(&mut self, plan: &[Step]) {
         let mut kinds: Vec<NemesisKind> = plan.iter().map(|step| step.kind).collect();
         kinds.sort_unstable();

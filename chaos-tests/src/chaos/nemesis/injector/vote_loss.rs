@@ -1,4 +1,5 @@
-//! A fault that tests whether votes are durable: a voter loses power right after its vote and is asked again in the same term.
+//! A fault that tests whether votes are durable: a voter loses power right after its vote and is asked again in the
+//! same term.
 
 use std::time::Duration;
 
@@ -15,8 +16,9 @@ use crate::{
 const ELECTION: Duration = Duration::from_millis(1_500);
 
 impl Injector<'_> {
-    /// Kills `leader`, and holds the syncs of `voter` during the election. Then cuts the power of `voter` and all links of the
-    /// nodes that it may have elected. `leader` and `voter` restart at once: they form a majority that may have forgotten the vote.
+    /// Kills `leader`, and holds the syncs of `voter` during the election. Then cuts the power of `voter` and all links
+    /// of the nodes that it may have elected. `leader` and `voter` restart at once: they form a majority that may have
+    /// forgotten the vote.
     pub(super) async fn lose_vote(
         &mut self,
         fault: u64,

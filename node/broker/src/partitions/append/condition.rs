@@ -14,10 +14,11 @@ use crate::{
 };
 
 impl Checked {
-    /// Appends the batch if the last record of its key is at `expected`, or if the key has none, and waits for a majority.
+    /// Appends the batch if the last record of its key is at `expected`, or if the key has none, and waits for a
+    /// majority.
     ///
-    /// It may wait for other batches with the key, so it must not be in the queue of its connection. If it `may_be_retry`, a conflict
-    /// reads the log, to rule out that an earlier attempt has succeeded.
+    /// It may wait for other batches with the key, so it must not be in the queue of its connection. If it
+    /// `may_be_retry`, a conflict reads the log, to rule out that an earlier attempt has succeeded.
     pub async fn append_if(
         mut self,
         joined: &Arc<JoinedNode>,
@@ -95,7 +96,8 @@ impl Checked {
                 if expected.is_none() && timeout_at(deadline, self.replica.is_tombstone(found)).await == Ok(true) =>
             {
                 let message = format!(
-                    "the key has its last record at offset {found}, which is a tombstone; to use a deleted key again, make its version the condition"
+                    "the key has its last record at offset {found}, which is a tombstone; to use a deleted key again, \
+                     make its version the condition"
                 );
                 return Err(ApiError::new(ErrorCode::EndOffsetMismatch, message).into());
             }
@@ -106,7 +108,8 @@ impl Checked {
             }
             Ok(Err(error)) => return Err(errors::of_lookup(id, &error).into()),
             Err(_) => {
-                let cause = "the key has records in flight or in an open transaction; try again, or see `quorate transaction list`";
+                let cause = "the key has records in flight or in an open transaction; try again, or see `quorate \
+                     transaction list`";
                 return Err(too_slow(&self.replica, id, Some(partitions), cause).await.into());
             }
         };

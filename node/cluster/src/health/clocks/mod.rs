@@ -144,16 +144,19 @@ impl SharedClock {
                 let by = span(ahead_ms);
                 let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
                 Some(format!(
-                    "its clock is {by} {side} the majority of the nodes, whose time is used instead; correct the clock and synchronize it with NTP"
+                    "its clock is {by} {side} the majority of the nodes, whose time is used instead; correct the clock \
+                     and synchronize it with NTP"
                 ))
             }
             Comparison::Apart => Some(
-                "no majority of the nodes agrees on the time, so time-based retention is paused; correct the clocks and synchronize them with NTP"
+                "no majority of the nodes agrees on the time, so time-based retention is paused; correct the clocks \
+                 and synchronize them with NTP"
                     .to_owned(),
             ),
             Comparison::Jumped(by_ms) => (by_ms.saturating_abs() >= JUMP_WARNING_MS).then(|| {
                 format!(
-                    "its clock has jumped by {}, or the node was down for that long, so time-based retention is paused for an hour; correct the clock if it is wrong",
+                    "its clock has jumped by {}, or the node was down for that long, so time-based retention is paused \
+                     for an hour; correct the clock if it is wrong",
                     span(by_ms)
                 )
             }),

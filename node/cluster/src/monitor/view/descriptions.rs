@@ -1,4 +1,5 @@
-//! Keeps the descriptions of all topics for the pages of the console, and renews only those of partitions that have changed.
+//! Keeps the descriptions of all topics for the pages of the console, and renews only those of partitions that have
+//! changed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -8,8 +8,8 @@ use crate::linux::random::Random;
 
 /// The monotonic clock at the start. It is far from zero because programs subtract durations from it.
 pub(crate) const START: Duration = Duration::from_secs(1_000_000);
-/// The most virtual time that passes between two turns: about what a turn takes in real time. With less, a test that writes as fast as
-/// it can for some seconds would do more work than in real time.
+/// The most virtual time that passes between two turns: about what a turn takes in real time. With less, a test that
+/// writes as fast as it can for some seconds would do more work than in real time.
 const TURN_NS_MAX: u64 = 200_000;
 /// The virtual time that reading a clock takes, so that two readings differ.
 const CLOCK_READ: Duration = Duration::from_nanos(50);

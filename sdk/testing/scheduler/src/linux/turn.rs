@@ -1,6 +1,7 @@
 //! Passes the turn from thread to thread.
 //!
-//! Invariant: of all scheduled threads, only the one that holds the turn runs. So the turn is also the lock of the [`Schedule`].
+//! Invariant: of all scheduled threads, only the one that holds the turn runs. So the turn is also the lock of the
+//! [`Schedule`].
 
 use std::{
     cell::{Cell, UnsafeCell},
@@ -29,7 +30,8 @@ pub(crate) static HOLDER: AtomicI32 = AtomicI32::new(0);
 static EXITING: AtomicI32 = AtomicI32::new(0);
 
 thread_local! {
-    /// `None` in threads that are not scheduled: the watchdog, threads that have exited, and all threads if there is no seed.
+    /// `None` in threads that are not scheduled: the watchdog, threads that have exited, and all threads if there is no
+    /// seed.
     static CURRENT: Cell<Option<&'static Thread>> = const { Cell::new(None) };
     static KERNEL_ID: Cell<libc::pid_t> = const { Cell::new(0) };
 }

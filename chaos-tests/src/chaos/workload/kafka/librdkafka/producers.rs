@@ -83,7 +83,8 @@ pub(super) fn start(mut process: Process, compression: &str) -> Result<JoinHandl
     }))
 }
 
-/// Runs producers one after the other, each with a new number, and ends each after a while without waiting for its records.
+/// Runs producers one after the other, each with a new number, and ends each after a while without waiting for its
+/// records.
 pub(super) fn start_crashing(process: Process) -> JoinHandle<()> {
     tokio::spawn(async move {
         let mut random = SplitMix64::stream(process.seed, u64::from(process.number) + 1);

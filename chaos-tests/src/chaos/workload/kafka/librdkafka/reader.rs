@@ -25,8 +25,8 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    /// Takes the records that are there, or waits for some. A change of the assignment comes after all records of a poll. Returns the
-    /// partitions of the records.
+    /// Takes the records that are there, or waits for some. A change of the assignment comes after all records of a
+    /// poll. Returns the partitions of the records.
     pub(super) fn poll<C: ConsumerContext>(
         &mut self,
         process: &Process,

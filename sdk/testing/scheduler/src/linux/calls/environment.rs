@@ -30,7 +30,8 @@ pub(super) fn clock_offset(clock: clockid_t) -> Duration {
 unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
     // SAFETY: the caller passes a writable `timespec`.
     unsafe {
-        // Reading the wall clock takes no time, so that the timestamps of additional log lines do not change the schedule.
+        // Reading the wall clock takes no time, so that the timestamps of additional log lines do not change the
+        // schedule.
         let read = if clock_offset(clock).is_zero() { Schedule::now } else { Schedule::peek };
         let Some(now) = turn::with(read) else {
             return original!(clock_gettime(clockid_t, *mut timespec) -> c_int)(clock, time);

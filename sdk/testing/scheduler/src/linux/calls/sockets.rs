@@ -137,7 +137,8 @@ unsafe extern "C" fn bind(fd: c_int, address: *const sockaddr, size: socklen_t) 
     }
 }
 
-/// With a full backlog TCP would retry, while a Unix domain socket fails to connect. So the backlog is as long as possible.
+/// With a full backlog TCP would retry, while a Unix domain socket fails to connect. So the backlog is as long as
+/// possible.
 #[unsafe(no_mangle)]
 extern "C" fn listen(fd: c_int, backlog: c_int) -> c_int {
     let backlog = if turn::is_scheduled() { c_int::MAX } else { backlog };

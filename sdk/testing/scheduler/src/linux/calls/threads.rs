@@ -54,7 +54,8 @@ unsafe extern "C" fn run(start: *mut c_void) -> *mut c_void {
     }
 }
 
-/// Arranges that the thread keeps the turn for this many rounds of destructors, since those of its thread-local values may block.
+/// Arranges that the thread keeps the turn for this many rounds of destructors, since those of its thread-local values
+/// may block.
 unsafe fn exit_in(rounds: usize) {
     unsafe extern "C" fn destructor(rounds: *mut c_void) {
         match rounds.addr() {

@@ -3,8 +3,9 @@
 //! It models librdkafka: it keeps its epoch, raises it after an abort with an unresolved batch, and retries on a new
 //! connection. Some of its requests arrive after it has given up on them.
 //!
-//! The old variant models kafkajs, which cannot raise its epoch and reuses the sequence of a failed send. Brokers cannot
-//! reject the late requests of such a client, so it restarts whenever it may have left one behind. It has no group.
+//! The old variant models kafkajs, which cannot raise its epoch and reuses the sequence of a failed send. Brokers
+//! cannot reject the late requests of such a client, so it restarts whenever it may have left one behind. It has no
+//! group.
 
 mod consumer;
 mod requests;
