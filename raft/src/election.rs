@@ -195,16 +195,16 @@ impl RaftReplica {
     }
 
     /// Makes this replica reject proposals while it leads without reaching a majority, or accept them again.
-    pub fn mute(&self, muted: bool) {
-        if self.muted().swap(muted, AcqRel) != muted {
-            tracing::debug!(replica = %self.id(), muted, "this leader has lost or regained contact with a majority");
+    pub fn set_lacks_quorum(&self, lacks_quorum: bool) {
+        if self.lacks_quorum().swap(lacks_quorum, AcqRel) != lacks_quorum {
+            tracing::debug!(replica = %self.id(), lacks_quorum, "this leader has lost or regained contact with a majority");
         }
     }
 
     /// Returns true if this replica leads without reaching a majority: the others may have elected a new leader.
     #[must_use]
     pub fn leads_without_quorum(&self) -> bool {
-        self.muted().load(Acquire)
+        self.lacks_quorum().load(Acquire)
     }
 
     /// As the leader, retries unreachable replicas immediately instead of after their backoff.

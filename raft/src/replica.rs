@@ -72,20 +72,24 @@ pub struct Proposed {
 /// The result of a proposal, once it is known.
 pub type ProposalResult = oneshot::Receiver<Result<Proposed, ProposeError>>;
 
-/// A running replica.
+/// A running replica of a partition or of the metadata: openraft, and the log that it runs on.
+///
+/// Invariant: safety depends only on Raft's terms and majorities. Reads confirm the leadership with a majority, and no
+/// lease or clock is trusted. So a wrong suspicion of a leader costs time, but never a record.
 pub struct RaftReplica {
-    id: GroupId,
+    group: GroupId,
     replica: ReplicaId,
     raft: Raft<TypeConfig, StateMachine>,
     store: LogStore,
+    /// The saved commit positions of all replicas of the node, and the last one that this replica has saved there.
     marks: CommittedMarks,
     marked: Mutex<Option<LogId>>,
     transport: Arc<dyn PeerTransport>,
     space: DiskSpace,
     /// True if the log was damaged at the last [`RaftReplica::heed_damage`].
     damaged: AtomicBool,
-    /// True if it rejects proposals because it reaches no majority: see [`RaftReplica::mute`].
-    muted: AtomicBool,
+    /// True if it rejects proposals because it reaches no majority: see [`RaftReplica::set_lacks_quorum`].
+    lacks_quorum: AtomicBool,
     /// The term in which a leadership transfer failed or was not awaited. openraft takes no more proposals from this
     /// leader in that term, so we report it as a follower and the others elect.
     abdicated: Arc<AtomicU64>,
@@ -100,7 +104,7 @@ impl std::fmt::Debug for RaftReplica {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter
             .debug_struct("RaftReplica")
-            .field("id", &self.id)
+            .field("id", &self.group)
             .field("replica", &self.replica)
             .finish_non_exhaustive()
     }
@@ -158,15 +162,15 @@ impl RaftReplica {
         let space = environment.space.clone();
         let damaged = AtomicBool::new(false);
         let read_timeout = environment.read_timeout();
-        let muted = AtomicBool::new(false);
+        let lacks_quorum = AtomicBool::new(false);
         let notes = environment.changes.of(replica);
         tokio::spawn(observe(&raft, record, notes.clone()));
         let abdicated = Arc::<AtomicU64>::default();
         let start_heartbeats =
             || heartbeats::start(raft.clone(), environment.raft.heartbeat_interval, abdicated.clone());
         let heartbeats = environment.has_timers(record.group).then(start_heartbeats);
-        let group = Self {
-            id: record.group,
+        let started = Self {
+            group: record.group,
             replica,
             raft,
             store,
@@ -175,20 +179,20 @@ impl RaftReplica {
             transport,
             space,
             damaged,
-            muted,
+            lacks_quorum,
             abdicated,
             read_timeout,
             notes,
             heartbeats,
         };
-        group.heed_damage();
-        Ok(group)
+        started.heed_damage();
+        Ok(started)
     }
 
     /// Its Raft group.
     #[must_use]
     pub fn group_id(&self) -> GroupId {
-        self.id
+        self.group
     }
 
     /// Its id.
@@ -233,8 +237,8 @@ impl RaftReplica {
         }
     }
 
-    pub(crate) fn muted(&self) -> &AtomicBool {
-        &self.muted
+    pub(crate) fn lacks_quorum(&self) -> &AtomicBool {
+        &self.lacks_quorum
     }
 
     pub(crate) fn transport(&self) -> &Arc<dyn PeerTransport> {
@@ -343,7 +347,7 @@ impl RaftReplica {
         proposal: Proposal,
         claim: impl Send + 'static,
     ) -> Result<ProposalResult, ProposeError> {
-        if self.muted.load(Acquire) {
+        if self.lacks_quorum.load(Acquire) {
             return Err(ProposeError::NotLeader { leader: None });
         }
         let (answer, result) = oneshot::channel();
@@ -405,8 +409,8 @@ impl RaftReplica {
                 // Decode first: Raft must not begin an installation that it cannot finish.
                 let checkpoint = Checkpoint::decode(snapshot.snapshot.clone()).map_err(io::Error::other)?;
                 let fits = match checkpoint.state {
-                    GroupState::Partition(_) => self.id.kind() == GroupKind::Partition,
-                    GroupState::Metadata(_) => self.id.kind() == GroupKind::Metadata,
+                    GroupState::Partition(_) => self.group.kind() == GroupKind::Partition,
+                    GroupState::Metadata(_) => self.group.kind() == GroupKind::Metadata,
                     GroupState::Elsewhere => false,
                 };
                 if !fits {

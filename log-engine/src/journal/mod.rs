@@ -3,7 +3,7 @@
 //! Small writes go to their segments and also to the journal, and only the journal is synced immediately. The segments
 //! are synced later, in the background. At startup, before any log is opened, the journal is replayed into the segments
 //! to restore writes lost in a crash. Each log then recovers as it does without a journal. `docs/internals/journal.md`
-//! lists the invariants and the state after each possible crash.
+//! lists the state after each possible crash.
 //!
 //! Each writer thread has its own journal file ([`Journal`]). The file `current` identifies the active files. It is
 //! replaced by a rename, so all of them are activated and deactivated atomically.

@@ -41,7 +41,24 @@ pub(crate) struct Piece<'a> {
     pub(crate) parts: &'a [Bytes],
 }
 
-/// The journal file of one writer thread.
+/// The journal file of one writer thread: a ring of a few regions, to which the thread writes one round per sync.
+///
+/// Invariants:
+///
+/// 1. *The segment has space first.* Every write in the journal has already been accepted by its segment file, or is
+///    buffered and ends in a block that the file has. A buffer that cannot be written stays in memory for the next
+///    attempt. That poisons the log, unless a background sync has only found no space.
+/// 2. *A region is reused only after a synced round has recorded that its rounds are no longer needed.* If no region is
+///    free, all writes sync their own segments until one is. No write waits indefinitely.
+/// 3. *Only the newest segment of a log depends on the journal.* The header of a new segment implies that the bytes
+///    before it are durable, so a roll or a truncation within the newest segment first syncs that segment's own file.
+///    Restarting a log after a snapshot, or a truncation that drops the newest segment, needs no such sync, because the
+///    new header refers to none of the journaled bytes.
+/// 4. *No log is open while the journal is read, and none is opened until the journal is empty.* A log with writes in
+///    `refused` is not opened at all.
+/// 5. *A write enters the journal only if all earlier writes of its log are durable, or in the same round.* Otherwise a
+///    recovery could cut the log before it, and a later replay would overwrite the entries that have taken its place.
+/// 6. *A journal file has one unsynced round at a time,* so that recovery can tell a torn round from a damaged one.
 #[derive(Debug)]
 pub(crate) struct Journal {
     admission: Admission,

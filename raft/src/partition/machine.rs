@@ -26,6 +26,13 @@ use quorate_cluster_config::limits::DELIVERY_TIMEOUT_MAX;
 use quorate_record::BatchHeader;
 
 /// The partition state shared by the log store, the state machine and readers.
+///
+/// It has two views of the partition. `tracker` is the state after the whole log, which decides the outcome of the next
+/// entry, and is rolled back by a truncation. `committed` is the state after the applied entries, which readers see.
+///
+/// Invariant: `committed` only moves forward, and every entry has the same offsets in both views.
+///
+/// Lock order: `tracker`, then any one of the others.
 #[derive(Debug)]
 pub(crate) struct PartitionMachine {
     tracker: Mutex<Tracker>,
@@ -33,6 +40,7 @@ pub(crate) struct PartitionMachine {
     clock: Arc<dyn WallClock>,
     ages: Mutex<Ages>,
     forgotten: Mutex<Forgotten>,
+    /// Tells the node's background tasks that this replica has changed.
     notes: OnceLock<Notes>,
 }
 
@@ -106,7 +114,7 @@ impl PartitionMachine {
     }
 
     /// Records all changes in `notes` from now on.
-    pub(crate) fn tell(&self, notes: Notes) {
+    pub(crate) fn report_changes_to(&self, notes: Notes) {
         self.notes.get_or_init(|| notes);
     }
 
@@ -136,12 +144,15 @@ impl PartitionMachine {
         look(&self.committed.borrow())
     }
 
+    /// Makes the outcome of a committed entry visible, and returns it.
     pub(crate) fn apply(&self, entry: &Entry) -> Applied {
         let index = entry.log_id.index;
-        let (compaction, transactions, chain, outcome) = {
-            let mut tracker = self.tracker();
-            (tracker.next_compaction(), tracker.next_transactions(), tracker.next_chain(), tracker.apply(index))
-        };
+        let mut tracker = self.tracker();
+        let compaction = tracker.next_compaction();
+        let transactions = tracker.next_transactions();
+        let chain = tracker.next_chain();
+        let outcome = tracker.apply(index);
+        drop(tracker);
         modify_quietly(&self.committed, |committed| {
             committed.end_index = index + 1;
             if let Some(compaction) = compaction {

@@ -92,7 +92,7 @@ impl PartitionReplica {
         };
         let (opened, recovery) = tokio::task::spawn_blocking(open).await.map_err(failed)??;
         let machine = recovery.into_machine(opened.committed, environment.clock.clone());
-        machine.tell(environment.changes.of(record.replica));
+        machine.report_changes_to(environment.changes.of(record.replica));
         let applied = (opened.committed, opened.committed_membership());
         let store = LogStore::new(opened, Some(machine.clone()), environment.catch_up.clone());
         crate::open::write_first_entry(&store, record).await?;

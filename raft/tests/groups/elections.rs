@@ -121,11 +121,11 @@ async fn a_muted_leader_takes_no_proposals_until_it_may_again() {
     stand(&cluster, a).await;
     assert_eq!(cluster.leader(PARTITION, &cluster.all()).await, a);
     let group = cluster.partition(a);
-    group.raft().mute(true);
+    group.raft().set_lacks_quorum(true);
     let refused = append(&cluster, a, 0).await.unwrap_err();
     let expected = ProposeError::NotLeader { leader: None };
     assert_eq!(refused.to_string(), AppendError::from(expected).to_string());
-    group.raft().mute(false);
+    group.raft().set_lacks_quorum(false);
     append(&cluster, a, 0).await.unwrap();
 }
 

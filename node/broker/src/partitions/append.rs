@@ -1,4 +1,9 @@
 //! The append path: validation, submission to the partition's Raft group, and the wait for a majority.
+//!
+//! 1. [`check`] does everything that needs no wait, and returns a [`Checked`] batch.
+//! 2. [`Checked::append`] waits for the batch's turn, validates its records and proposes it. Its place in the
+//!    partition's order is then fixed, so the caller may submit the next batch.
+//! 3. [`Admitted::finish`] waits for the majority.
 
 mod admitted;
 mod audit;
@@ -57,6 +62,9 @@ pub enum Author {
 }
 
 /// An append of an intact batch, with its claim on the node's memory. Its records are not validated yet.
+///
+/// Invariant: an error with the code `Overloaded` means that the batch was not appended. Once Raft may have it, the
+/// error is a timeout, whose outcome is unknown.
 pub struct Checked {
     /// The target partition.
     pub partition: PartitionId,
@@ -65,7 +73,7 @@ pub struct Checked {
     header: BatchHeader,
     author: Author,
     rules: TopicRules,
-    bytes: Claim,
+    memory: Claim,
     /// Its place in the node's fair queue.
     place: Ticket,
     turn_deadline: Instant,
@@ -81,7 +89,18 @@ pub struct Checked {
 }
 
 /// The transaction of a batch, and the way to its coordinator.
-type Transaction = (Arc<JoinedNode>, Arc<TransactionService>, Writer);
+struct Transaction {
+    joined: Arc<JoinedNode>,
+    service: Arc<TransactionService>,
+    writer: Writer,
+}
+
+/// What a batch holds from its proposal until it is applied or rejected, even if its client has stopped waiting.
+struct InFlight {
+    _memory: Claim,
+    _key_lock: KeyLock,
+    _place: Ticket,
+}
 
 /// Waits for memory for batches that must not be rejected for lack of it. Returns `None` as soon as `is_led` returns
 /// false: this node then leads none of their partitions, so no memory is needed and the client must be notified
@@ -114,6 +133,7 @@ fn find_leader(joined: &JoinedNode, partition: PartitionId) -> Result<Arc<Partit
     Ok(replica)
 }
 
+/// Checks that the replica leads, and can reach a majority.
 fn check_leads(replica: &PartitionReplica, partition: PartitionId) -> Result<(), ApiError> {
     let led = replica.check_leader().and_then(|()| match replica.raft().leads_without_quorum() {
         true => Err(ProposeError::NotLeader { leader: None }),
@@ -166,7 +186,9 @@ fn check_batch(
         let message = "a batch in a transaction must have its producer, and neither an idempotency key nor a condition";
         return Err(ApiError::new(ErrorCode::InvalidRequest, message).into());
     }
-    let transaction = transaction.map(|writer| Box::new((joined.clone(), session.broker.transactions.clone(), writer)));
+    let transaction = transaction.map(|writer| {
+        Box::new(Transaction { joined: joined.clone(), service: session.broker.transactions.clone(), writer })
+    });
     let author = match author {
         Author::Sdk(version) if is_key(header.producer_id) => Author::Keyed(check_keys(joined, version)?),
         author => author,
@@ -182,11 +204,11 @@ fn check_batch(
     }
     check_followers(joined, partition)?;
     let size = request.batch.len();
-    let bytes = match claimed {
+    let memory = match claimed {
         Some(claimed) => claimed.split(size),
         None => session.append_budget().try_claim(size),
     };
-    let bytes = bytes.ok_or_else(|| {
+    let memory = memory.ok_or_else(|| {
         let message = format!(
             "node {} has too many appends in flight for its limit of {} bytes; try again",
             joined.identity.node, joined.config.limits.append_bytes_in_flight
@@ -203,7 +225,7 @@ fn check_batch(
         header,
         author,
         rules,
-        bytes,
+        memory,
         place: session.queue_append(partition, size),
         validation_memory: session.validation_budget(),
         arrived,
@@ -353,7 +375,8 @@ impl Checked {
     }
 
     /// Finds the batch's transaction. Only its first batch in this partition has to ask the coordinator.
-    async fn enlist(&self, (joined, service, writer): &Transaction) -> Result<Enlisted, AppendRejection> {
+    async fn enlist(&self, transaction: &Transaction) -> Result<Enlisted, AppendRejection> {
+        let Transaction { joined, service, writer } = transaction;
         let producer = ProducerEpoch { id: self.header.producer_id, epoch: self.header.producer_epoch };
         let ask = || async move {
             let enlistment = service.enlist(joined, writer, producer, self.partition).await?;
@@ -403,6 +426,7 @@ impl Checked {
         found.map_err(|_| errors::timeout("the append"))?.map_err(|error| errors::of_proposal(self.partition, &error))
     }
 
+    /// Proposes the batch, or gives up at `until`.
     async fn submit(
         self,
         kind: AppendKind,
@@ -410,26 +434,24 @@ impl Checked {
         time_ms: i64,
         until: Instant,
     ) -> Result<AppendTicket, ApiError> {
-        let Self { partition, replica, request: ProduceRequest { mut batch, .. }, header, rules, bytes, place, .. } =
-            self;
+        let Self {
+            partition, replica, request: ProduceRequest { mut batch, .. }, header, rules, memory, place, ..
+        } = self;
         if rules.has_append_times {
             batch = with_log_append_time(&batch, time_ms);
         }
-        let bytes = Arc::new((bytes, key_lock, place));
-        let holders = Arc::downgrade(&bytes);
-        let append = replica.append_at(time_ms, kind, batch, &header, bytes);
-        let ticket = {
-            let append = pin!(append);
-            // Count the holders before the append is canceled: a batch that was already processed has released its
-            // claim.
-            timeout_at(until, append).await.map_err(|_| holders.strong_count() > 0)
+        let in_flight = Arc::new(InFlight { _memory: memory, _key_lock: key_lock, _place: place });
+        let holders = Arc::downgrade(&in_flight);
+        let is_held = || holders.strong_count() > 0;
+        let proposed = {
+            let append = pin!(replica.append_at(time_ms, kind, batch, &header, in_flight));
+            timeout_at(until, append).await.map_err(|_| is_held())
         };
-        let ticket = ticket.map_err(|had_claim| {
-            // Raft may have accepted the batch at the last moment. In that case it holds the claim, or has held it.
-            if !had_claim || holders.strong_count() > 0 {
-                return errors::timeout("the append");
-            }
-            overloaded(partition)
+        // The append is canceled now. If that has released the claim, the batch never reached Raft. Otherwise Raft has
+        // accepted it at the last moment: it still holds the claim, or has already released it.
+        let ticket = proposed.map_err(|was_held| match was_held && !is_held() {
+            true => overloaded(partition),
+            false => errors::timeout("the append"),
         })?;
         // The caller must learn of a rejection before it submits the next batch.
         if let AppendTicket::Known(Err(error)) = &ticket {

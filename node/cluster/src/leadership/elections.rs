@@ -69,17 +69,17 @@ struct Watch {
     ballot: Ballot,
     since: Instant,
     /// The time since which the leader's node has reported that its replica does not lead.
-    doubt: Option<Instant>,
+    denied_since: Option<Instant>,
     /// The time since which its leader has been gone.
-    gone: Option<Instant>,
+    gone_since: Option<Instant>,
     /// Its rank, and the time at which the other nodes were queried for it.
     rank: Option<(Rank, Instant)>,
     /// The additional time that it leaves to the first of them.
     head_start: Duration,
     /// The earliest time of its next attempt.
-    next: Instant,
+    next_attempt: Instant,
     /// The time of its last attempt, with this ballot or for it.
-    stood: Option<Instant>,
+    last_attempt: Option<Instant>,
     /// The number of consecutive terms before this one that had no leader.
     failures: u32,
     /// The time after which an election in this term counts as failed.
@@ -87,6 +87,9 @@ struct Watch {
 }
 
 /// The elections of one node.
+///
+/// Invariant: every running replica is in `unsettled`, or will be checked again when something that concerns it
+/// changes. So the cost of an iteration does not depend on the number of idle replicas.
 #[derive(Debug)]
 struct Elections {
     watched: HashMap<ReplicaId, Watch>,
@@ -109,10 +112,10 @@ pub(crate) async fn elect_leaders(joined: Arc<JoinedNode>) {
         let pause = if elections.is_waiting() { URGENT_INTERVAL } else { INTERVAL };
         tokio::select! {
             () = tokio::time::sleep_until(last_tick(pause) + pause) => {}
-            // The detector lives as long as the member.
+            // The detector lives as long as the node.
             _ = changed.changed() => {}
         }
-        elections.retry_those_back(&joined).await;
+        elections.retry_returned_nodes(&joined).await;
         elections.check(&joined);
         elections.rank(&joined).await;
         elections.stand(&joined);
@@ -141,7 +144,7 @@ impl Elections {
     fn is_waiting(&self) -> bool {
         self.unsettled().any(|(replica, watch)| {
             let votes = watch.ballot.voters.contains_key(&replica);
-            watch.gone.is_some() || watch.doubt.is_some() || votes && !watch.ballot.is_elected()
+            watch.gone_since.is_some() || watch.denied_since.is_some() || votes && !watch.ballot.is_elected()
         })
     }
 
@@ -178,21 +181,21 @@ impl Elections {
         let now = Instant::now();
         let watch = self.watched.entry(replica.id()).or_insert_with(|| Watch::new(joined, replica, None, now));
         if !replica.is_current(&watch.ballot) {
-            let was_waiting = watch.gone.is_some() && watch.ballot.is_elected();
+            let was_waiting = watch.gone_since.is_some() && watch.ballot.is_elected();
             *watch = Watch::new(joined, replica, Some(watch), now);
             if let Some(candidate) = watch.ballot.node().filter(|_| was_waiting) {
                 self.progress.insert(candidate, now);
             }
         }
         let ballot = &watch.ballot;
-        replica.mute(ballot.role == Role::Leader && !joined.detector.reaches_majority(us, &ballot.quorums));
+        replica.set_lacks_quorum(ballot.role == Role::Leader && !joined.detector.reaches_majority(us, &ballot.quorums));
         let leader = ballot.node().filter(|_| ballot.is_elected());
         let report = leader.map(|node| report_of(joined, node, ballot, watch.since));
-        watch.doubt = if report == Some(Report::DoesNotLead) { watch.doubt.or(Some(now)) } else { None };
+        watch.denied_since = if report == Some(Report::DoesNotLead) { watch.denied_since.or(Some(now)) } else { None };
         if is_gone(joined, replica.id(), watch) {
-            watch.gone.get_or_insert(now);
+            watch.gone_since.get_or_insert(now);
         } else {
-            watch.gone = None;
+            watch.gone_since = None;
             watch.rank = None;
         }
         match is_settled(joined, replica.id(), watch, report) {
@@ -203,14 +206,15 @@ impl Elections {
 
     /// Ranks the replicas whose leaders are gone.
     async fn rank(&mut self, joined: &JoinedNode) {
-        let unranked = self.unsettled().filter(|(_, watch)| watch.gone.is_some() && watch.rank.is_none());
+        let unranked = self.unsettled().filter(|(_, watch)| watch.gone_since.is_some() && watch.rank.is_none());
         let unranked: Vec<_> = unranked.map(|(id, watch)| (id, &watch.ballot)).collect();
         let ranks = ranking::rank(joined, &unranked).await;
         let now = Instant::now();
         for (id, rank) in ranks {
             let Some(watch) = self.watched.get_mut(&id) else { continue };
             if rank.is_behind && watch.is_candidate(id) {
-                watch.next = watch.next.max(watch.since + watch.election_timeout * TIMEOUTS_WHEN_BEHIND);
+                watch.next_attempt =
+                    watch.next_attempt.max(watch.since + watch.election_timeout * TIMEOUTS_WHEN_BEHIND);
             }
             watch.rank = Some((rank, now));
         }
@@ -225,13 +229,13 @@ impl Elections {
         let due = self.unsettled().filter(|(_, watch)| is_due(watch));
         // First attempts come first, so that elections that cannot succeed do not block the others. Then those for
         // which the other nodes wait.
-        let mut due: Vec<_> = due.map(|(id, watch)| (watch.failures, watch.stood, watch.place(), id)).collect();
+        let mut due: Vec<_> = due.map(|(id, watch)| (watch.failures, watch.last_attempt, watch.place(), id)).collect();
         due.sort_unstable();
         let in_progress = self.unsettled().filter(|(id, watch)| watch.is_standing(*id, now)).count();
         for (.., id) in due.into_iter().take(ELECTIONS_MAX.saturating_sub(in_progress)) {
             let Some(watch) = self.watched.get_mut(&id) else { continue };
-            watch.stood = Some(now);
-            watch.next = now + joined.delays.extended(RETRY) + RETRY_SPREAD.mul_f64(rand::random::<f64>());
+            watch.last_attempt = Some(now);
+            watch.next_attempt = now + joined.delays.extended(RETRY) + RETRY_SPREAD.mul_f64(rand::random::<f64>());
             // The others' logs may have grown by the next time.
             watch.rank = None;
             let Some(replica) = joined.replicas.running(id) else { continue };
@@ -243,7 +247,7 @@ impl Elections {
     }
 
     /// Makes leaders immediately retry replicas on nodes that are no longer suspected.
-    async fn retry_those_back(&mut self, joined: &JoinedNode) {
+    async fn retry_returned_nodes(&mut self, joined: &JoinedNode) {
         let suspects: Vec<NodeId> = joined.detector.suspects().iter().copied().collect();
         let before = std::mem::replace(&mut self.suspects_before, suspects.clone());
         let back: Vec<NodeId> = before.into_iter().filter(|node| !suspects.contains(node)).collect();
@@ -291,11 +295,19 @@ impl Watch {
         // writes take twice as long. The write time of an elected ballot may be months old.
         let head_start = if ballot.is_elected() { Duration::ZERO } else { 2 * writes };
         let is_candidate = !ballot.is_elected() && ballot.candidate() == replica.id();
-        let stood = previous.and_then(|previous| previous.stood).filter(|_| is_candidate);
-        let doubt = None;
-        let gone = None;
-        let rank = None;
-        Self { ballot, since: now, doubt, gone, rank, head_start, next: now, stood, failures, election_timeout }
+        let last_attempt = previous.and_then(|previous| previous.last_attempt).filter(|_| is_candidate);
+        Self {
+            ballot,
+            since: now,
+            denied_since: None,
+            gone_since: None,
+            rank: None,
+            head_start,
+            next_attempt: now,
+            last_attempt,
+            failures,
+            election_timeout,
+        }
     }
 
     /// Returns true if the local replica `id` has asked for votes in this term, and has not won.
@@ -306,8 +318,8 @@ impl Watch {
     /// Returns true if an election that this task has started for the local replica `id` is in progress. Those of new
     /// partitions and of transfers do not count, because they must not delay a failover.
     fn is_standing(&self, id: ReplicaId, now: Instant) -> bool {
-        let until = if self.is_candidate(id) { self.since + self.election_timeout } else { self.next };
-        self.stood.is_some() && now < until
+        let until = if self.is_candidate(id) { self.since + self.election_timeout } else { self.next_attempt };
+        self.last_attempt.is_some() && now < until
     }
 
     fn place(&self) -> Option<u32> {
@@ -320,7 +332,7 @@ impl Watch {
         let (rank, ranked) = self.rank.as_ref()?;
         let busy = rank.ahead.iter().filter_map(|node| progress.get(node)).max();
         let waits_from = *busy.unwrap_or(ranked).clamp(ranked, &(*ranked + BUSY_WAIT_MAX));
-        Some((waits_from + rank_delay * rank.place + self.head_start * rank.place.min(1)).max(self.next))
+        Some((waits_from + rank_delay * rank.place + self.head_start * rank.place.min(1)).max(self.next_attempt))
     }
 }
 
@@ -339,7 +351,7 @@ fn followers_are_current(joined: &JoinedNode, leader: &PartitionReplica) -> bool
 
 /// Returns true if the replica's leader is gone, as far as this node knows, and the replica may stand for election.
 fn is_gone(joined: &JoinedNode, replica: ReplicaId, watch: &Watch) -> bool {
-    let Watch { ballot, since, doubt, .. } = watch;
+    let Watch { ballot, since, denied_since, .. } = watch;
     let us = joined.identity.node;
     let known = since.elapsed();
     if !is_electable(joined, replica, ballot) || !matches!(ballot.role, Role::Follower | Role::Candidate) {
@@ -362,9 +374,9 @@ fn is_gone(joined: &JoinedNode, replica: ReplicaId, watch: &Watch) -> bool {
         Some(_) if lost => true,
         // The leader's node was removed, or is not known here yet.
         Some(node) if node != us && !joined.detector.knows(node) => known >= joined.delays.extended(ELECTION_MAX),
-        Some(_) => {
-            doubt.is_some_and(|doubt| doubt.elapsed() >= joined.delays.with_round_trips(GRACE, NOTICE_ROUND_TRIPS))
-        }
+        Some(_) => denied_since.is_some_and(|denied_since| {
+            denied_since.elapsed() >= joined.delays.with_round_trips(GRACE, NOTICE_ROUND_TRIPS)
+        }),
         // The leader is no longer in the Raft group.
         None => known >= joined.delays.extended(ELECTION_MAX),
     }
@@ -377,7 +389,7 @@ fn is_gone(joined: &JoinedNode, replica: ReplicaId, watch: &Watch) -> bool {
 /// suspected or has not confirmed yet that it leads.
 fn is_settled(joined: &JoinedNode, replica: ReplicaId, watch: &Watch, report: Option<Report>) -> bool {
     let ballot = &watch.ballot;
-    if watch.gone.is_some() || watch.doubt.is_some() {
+    if watch.gone_since.is_some() || watch.denied_since.is_some() {
         return false;
     }
     match ballot.node().filter(|_| ballot.is_elected()) {

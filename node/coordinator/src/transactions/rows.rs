@@ -76,6 +76,17 @@ pub(super) struct Outcome {
 
 /// The transactional ids of one coordinator. Operations change this state immediately; the caller then writes the rows
 /// of [`take_changes`](Self::take_changes). If that fails, it must discard this state and load the rows again.
+///
+/// Invariants:
+///
+/// 1. A decision is committed before any marker is sent. It never changes, and is kept until all participants have
+///    committed their markers.
+/// 2. A participant is saved before it accepts a batch or an offset.
+/// 3. A marker closes only the transaction with its number.
+/// 4. A reader of committed records sees no record of an open or aborted transaction, and skips no other.
+/// 5. An error that means "aborted" is returned only after that decision is committed. The exception is a commit that
+///    is retried after a later transaction of its id has ended: it is rejected as fenced.
+/// 6. A timeout only proposes an abort. The log decides.
 #[derive(Clone, Debug, Default)]
 pub struct TransactionCoordinator {
     pub(super) ids: BTreeMap<TransactionalId, Entry>,
