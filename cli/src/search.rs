@@ -53,16 +53,25 @@ pub(crate) struct FieldCheck {
     fields: NamedFields,
     has_records: bool,
     follows: bool,
+    has_warned_of_non_json: bool,
 }
 
 impl FieldCheck {
     pub(crate) fn new(filter: Option<&RecordFilter>, layout: Option<&RecordLayout>, follows: bool) -> Self {
-        Self { fields: NamedFields::new(filter, layout), has_records: false, follows }
+        Self { fields: NamedFields::new(filter, layout), has_records: false, follows, has_warned_of_non_json: false }
     }
 
     pub(crate) fn observe(&mut self, record: &Record) {
         self.fields.observe(record, None);
         self.has_records = true;
+    }
+
+    /// Warns of the first printed record that has empty fields because its value is not JSON.
+    pub(crate) fn observe_printed(&mut self, layout: Option<&RecordLayout>, record: &Record) {
+        if !self.has_warned_of_non_json && layout.is_some_and(|layout| layout.lacks_json(record)) {
+            self.has_warned_of_non_json = true;
+            warn("some values are not JSON, so their parts are empty; add value to --fields to see them");
+        }
     }
 
     /// Reports after the first records of a read that follows its topic, which Ctrl-C ends without a summary.

@@ -114,6 +114,11 @@ pub trait Host: Debug + Send + Sync + 'static {
         timeout
     }
 
+    /// Returns true if every node of the cluster can report arrival times.
+    fn has_arrival_times(&self) -> bool {
+        true
+    }
+
     /// Resolves when the node shuts down. Streaming responses then end, so that subscribers resume on another node.
     fn stopping(&self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::pending())

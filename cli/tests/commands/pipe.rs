@@ -102,6 +102,14 @@ fn a_filtered_copy_of_a_compacted_topic_loses_deleted_keys() {
     let names = ["records_read", "records_transformed", "records_filtered", "not_json"];
     assert_eq!(names.map(|name| counts[name].as_u64().unwrap()), [5, 3, 2, 0]);
     assert_eq!(text(&local, "table copy --format %k,"), "bob,");
+    text(&local, "topic create changed --compact --replication-factor 1 --partitions 1");
+    text(
+        &local,
+        "pipe users changed --group third --where value.land=1 --json-values -- sed s/\"value\":null/\"value\":7/",
+    );
+    assert_eq!(text(&local, "table changed --format %k,"), "bob,", "the command gives tombstones a value");
+    let said = run(&local, "consume in --fields value.land", "").1;
+    assert!(said.contains("some values are not JSON"), "{said}");
     for line in ["pipe users out --group other", "consume users"] {
         let said = run(&local, &format!("{line} --where value.country=1 --where value.land=1"), "").1;
         assert!(said.contains("no record has the field value.country") && !said.contains("value.land"), "{said}");
@@ -142,6 +150,15 @@ fn dead_letters_have_the_end_of_stderr_and_include_records_that_the_target_rejec
     }
     let copied = json(&local, "pipe in out --group copy --dead-letter dead");
     assert_eq!([&copied["records_written"], &copied["dead_letters"]], [3, 1]);
+}
+
+#[test]
+fn a_command_that_always_fails_is_stopped_also_if_its_batches_are_small() {
+    let local = start("1", &"k:a\n".repeat(30));
+    let command = script(&local, "if grep a >/dev/null; then exit 1; fi");
+    let error =
+        failure(&local, 1, &format!("pipe in out --group app --batch-records 2 --dead-letter dead -- {command}"));
+    assert!(error.contains("9 dead letters") && error.contains("--keep-going"), "{error}");
 }
 
 #[test]

@@ -94,7 +94,8 @@ impl ReadOptions {
 ///
 /// With `grep`, `where`, `until`, `fields`, `format` or `json_values`, the request is a search. It scans for about a
 /// second, so a page may be empty. Follow `Link` until `Quorate-Complete` is `true`. `Quorate-Not-Json` counts the
-/// values that `where` could not parse. `Quorate-Missing-Fields` lists the named fields that no record has had so far.
+/// values that `where` or `fields` could not parse. `Quorate-Missing-Fields` lists the named fields that no record has
+/// had so far.
 #[utoipa::path(
     get,
     path = "/v1/topics/{topic}/records",

@@ -206,7 +206,7 @@ impl Sink for Rows {
         }
         self.offsets.start = offset + 1;
         self.scanned += 1;
-        self.not_json += u64::from(found == Match::NotJson);
+        self.not_json += u64::from(found == Match::NotJson || found == Match::Yes && layout.lacks_json(&record));
         let (count_max, bytes_max, deadline) = self.limits;
         // After a slow read, the page would otherwise advance by one record.
         if self.scanned == 1 {

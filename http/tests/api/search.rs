@@ -189,6 +189,15 @@ async fn a_search_is_followed_from_the_end() {
         page = api.get(&next(page.text())).await;
         assert_eq!(shown(&page).len(), count, "{appended}");
     }
+    let page = api.get(&next(api.get(&format!("{PAGE}?q=text&from=-1")).await.text())).await;
+    for _ in 0..3 {
+        api.post(&format!("{RECORDS}?partition=0"), &[], "text").await;
+    }
+    assert_eq!(shown(&api.get(&next(page.text())).await).len(), 3, "From applies only to the first search");
+    // A cursor from before the second partition was added.
+    let page = api.get(&next(api.get(&format!("{PAGE}?q=added&partition=0")).await.text())).await;
+    api.post(&format!("{RECORDS}?partition=1"), &[], "added").await;
+    assert_eq!(shown(&api.get(&next(page.text()).replace("&partition=0", "")).await).len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -54,6 +54,8 @@ const KAFKA_BATCHES: u32 = 2;
 const MODERN_GROUPS: u32 = 3;
 /// The level that introduces the ownership of group members by users.
 const OWNED_MEMBERS: u32 = 5;
+/// The level of the first build that reports arrival times.
+const ARRIVAL_TIMES: u32 = 13;
 /// The level that introduces batches with idempotency keys.
 const KEYED_BATCHES: u32 = 6;
 /// The level that introduces free-form group names, and the name of that feature.
@@ -191,6 +193,12 @@ impl MetadataState {
             KAFKA_BATCHES..CLUSTER_UUIDS => (topic.0 < self.counters.topic).then_some(false),
             _ => Some(self.cluster_uuids_from.is_none_or(|first| topic >= first)),
         }
+    }
+
+    /// Returns true if all nodes can report the arrival times of records.
+    #[must_use]
+    pub fn has_arrival_times(&self) -> bool {
+        self.level() >= ARRIVAL_TIMES
     }
 
     /// Returns true if coordinators may store the users that own group members.

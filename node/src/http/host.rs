@@ -50,6 +50,10 @@ impl Host for NodeHost {
         self.broker.cluster.joined().map_or(timeout, |joined| joined.delays.extended(timeout))
     }
 
+    fn has_arrival_times(&self) -> bool {
+        self.broker.cluster.joined().is_some_and(|joined| joined.metadata.state().has_arrival_times())
+    }
+
     fn log_in<'a>(
         &'a self,
         visitor: &'a Visitor,

@@ -110,6 +110,7 @@ impl RecordWriter {
                 search.hide();
             }
         }
+        self.fields.observe_printed(self.format.layout(), record);
         let view = RecordView { topic: &self.topic, partition, offset, record };
         let format = if record.value.is_some() { &self.format } else { &self.tombstone_format };
         let arrival_ms = self.arrivals.get(&(partition, offset)).copied();

@@ -1,5 +1,6 @@
 //! Accounts for each record of a batch: it is filtered out, transformed, or a dead letter.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -43,6 +44,8 @@ pub(super) struct Processor<'a> {
     size: BatchSize,
     /// False until the command has succeeded.
     is_trusted: bool,
+    /// The number of records for which it has failed until then, in all batches.
+    untrusted_failures: usize,
     /// The partition and the last offset of the latest sample.
     sampled: Option<(u32, u64)>,
     /// The same for the latest batch whose failure was reported.
@@ -61,6 +64,7 @@ impl<'a> Processor<'a> {
             passes_tombstones: transform.keeps_keys() && (is_source_compacted || transform.target.is_compacted),
             size: BatchSize::new(if args.each { 1 } else { args.batch_records.get() }, args.command_timeout),
             is_trusted: transform.command.is_none() || args.keep_going,
+            untrusted_failures: 0,
             sampled: None,
             warned: None,
             fields: FieldCheck::new(Some(&filter), None, args.follow),
@@ -152,7 +156,7 @@ impl<'a> Processor<'a> {
 
     async fn run(&mut self, part: &[&ConsumedRecord]) -> Result<Vec<Record>, BatchError> {
         let began = Instant::now();
-        let results = match self.transform.results(part).await {
+        let mut results = match self.transform.results(part).await {
             Err(BatchError { kind: ErrorKind::Killed, .. }) if self.dead_letters.is_some() && part.len() == 1 => {
                 self.transform.results(part).await
             }
@@ -160,7 +164,24 @@ impl<'a> Processor<'a> {
         }?;
         self.size.note_success(part.len(), began.elapsed());
         self.is_trusted |= part.iter().any(|consumed| !self.transform.is_copied(&consumed.record));
+        if self.passes_tombstones {
+            results.extend(self.lost_tombstones(part, &results));
+        }
         Ok(results)
+    }
+
+    /// Returns the tombstones that have passed the filter only to delete their key from the copy, if the results would
+    /// leave that key with a value. The command may not expect them.
+    fn lost_tombstones(&self, part: &[&ConsumedRecord], results: &[Record]) -> Vec<Record> {
+        let is_exempt = |record: &Record| record.value.is_none() && self.filter.check(record) != Match::Yes;
+        let sources = part.iter().map(|consumed| &consumed.record);
+        if !sources.clone().any(is_exempt) {
+            return Vec::new();
+        }
+        let last_results = last_by_key(results.iter());
+        let is_lost = |key| last_results.get(key).is_some_and(|result| result.value.is_some());
+        let lost = last_by_key(sources).into_iter().filter(|(key, source)| is_exempt(source) && is_lost(*key));
+        lost.map(|(_, source)| source.clone()).collect()
     }
 
     /// Fails if the command, and not the first of these records, is the cause of its error. A misspelled script would
@@ -169,7 +190,12 @@ impl<'a> Processor<'a> {
         let first = left[0];
         let is_sampled =
             self.sampled.is_some_and(|(partition, last)| partition == first.partition && first.offset <= last);
-        if self.is_trusted || is_sampled {
+        if self.is_trusted {
+            return Ok(());
+        }
+        self.untrusted_failures += 1;
+        let has_failed_often = self.untrusted_failures >= SAMPLE_RECORDS;
+        if is_sampled && !has_failed_often {
             return Ok(());
         }
         self.sampled = Some((first.partition, left[left.len() - 1].offset));
@@ -182,7 +208,7 @@ impl<'a> Processor<'a> {
                 return Ok(());
             }
         }
-        if count == SAMPLE_RECORDS || count > 1 && self.fails_without_input(error).await {
+        if has_failed_often || count == SAMPLE_RECORDS || count > 1 && self.fails_without_input(error).await {
             let advice = self.advice(error, "or add --keep-going if the records are invalid");
             return Err(format!("{}, and has failed for every record that was tried; {advice}", error.why));
         }
@@ -206,4 +232,8 @@ impl<'a> Processor<'a> {
 
 fn memory(record: &Record) -> usize {
     size_of::<Record>() + size(record)
+}
+
+fn last_by_key<'r>(records: impl Iterator<Item = &'r Record>) -> BTreeMap<&'r [u8], &'r Record> {
+    records.filter_map(|record| Some((record.key.as_deref()?, record))).collect()
 }

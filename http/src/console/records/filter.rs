@@ -49,6 +49,8 @@ impl Filter {
         let found = self.criteria.as_ref().map_or(Match::Yes, |criteria| criteria.check_within(record, RECORD_TIME));
         observed.fields.observe(record, Some(RECORD_TIME));
         observed.has_non_json |= found == Match::NotJson;
+        observed.has_non_json |=
+            found == Match::Yes && self.columns.as_ref().is_some_and(|columns| columns.lacks_json(record));
         found
     }
 

@@ -65,8 +65,8 @@ pub(super) fn form(topic: &TopicInfo, fields: &Fields, may_write: bool) -> Marku
                      the topic is indexed or compacted" }
                 dt { code { "paid" } } dd { "records that contain this text in their value, key or headers, newest \
                      first" }
-                dt { code { "value.total>100" } } dd { "records that meet this condition on a part of a JSON value, or \
-                     on header.NAME" }
+                dt { code { "value.total>100" } } dd { "records that meet this condition on key, value, header.NAME, \
+                     timestamp_ms or a part of a JSON value" }
                 dt { code { "\"42\"" } } dd { "quoted input is always searched as text" }
             }
         }

@@ -182,7 +182,7 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
                     @if let Some(next) = next { a.button.quiet #more href=(address("newer", next)) data-goes-on[goes_on] { "Newer" } }
                 }
                 @if !is_one_place {
-                    a.button.quiet #download href=(request.csv_url(topic)) data-file=(format!("{}.csv", topic.name.topic)) { "Download CSV" }
+                    a.button.quiet #download href=(request.csv_url(topic, caller.host.has_arrival_times())) data-file=(format!("{}.csv", topic.name.topic)) { "Download CSV" }
                     span #downloaded role="status" {}
                 }
             }
@@ -208,7 +208,7 @@ fn begin(fields: &Fields) -> Result<Begin, Problem> {
     };
     match fields.raw("follow") {
         Some("") => return Ok(Begin::Ends),
-        Some(_) => return Ok(read("follow")?.map_or(Begin::Ends, Begin::Newer)),
+        Some(_) => return Ok(read("follow")?.map_or(Begin::Ends, Begin::Followed)),
         None => {}
     }
     Ok(match (read("older")?, read("newer")?) {
@@ -259,7 +259,7 @@ fn said(request: &Request<'_>, walk: Walk, found: &Found, is_first_page: bool) -
 /// Names what may keep a search from finding records.
 fn observations(found: &Found) -> Markup {
     html! {
-        @if found.observed.has_non_json { " Some values are not JSON, so conditions on their parts do not match." }
+        @if found.observed.has_non_json { " Some values are not JSON, so they have no parts to match or show." }
         @for name in found.observed.fields.missing() {
             " " strong { "No record " @if found.left > 0 { "so far " } "has the field " (text(name)) "." }
         }

@@ -1,6 +1,6 @@
 //! The scan plan of a page: partitions, offset ranges and direction.
 
-use std::{ops::Range, time::Duration};
+use std::{collections::BTreeMap, ops::Range, time::Duration};
 
 use futures::{StreamExt, stream};
 use quorate::{Client, Isolation, OffsetQuery, PartitionIndex, PartitionInfo, ReplicaRole, TimeKind, TopicInfo};
@@ -33,6 +33,8 @@ pub(super) enum Begin {
     Newer(Cursor),
     /// The ends of the partitions, from which a search is followed.
     Ends,
+    /// The positions that the previous page of a followed search has reached.
+    Followed(Cursor),
 }
 
 /// The ranges that a page scans.
@@ -51,11 +53,13 @@ impl Plan {
         request: &Request<'_>,
         begin: Begin,
     ) -> Result<Self, Problem> {
+        // Resolved again, a relative position such as -100 would skip new records.
+        let from = request.from.clone().filter(|_| !matches!(begin, Begin::Ends | Begin::Followed(_)));
         let mut plan = Self::unbounded(&caller.client, topic, request, begin).await?;
         let partitions: Vec<_> = plan.lanes.iter().map(|lane| lane.partition).collect();
         let offsets =
             |position| resolve(&caller.read_bytes, &caller.client, topic, &partitions, position, Isolation::Committed);
-        if let Some(from) = request.from.clone() {
+        if let Some(from) = from {
             let starts = offsets(from).await?;
             for Lane { partition, left, .. } in &mut plan.lanes {
                 left.start = starts.get(*partition).unwrap_or(0).clamp(left.start, left.end);
@@ -103,6 +107,13 @@ impl Plan {
             (Begin::Newer(cursor), _) => {
                 let starts = cursor.places.iter().map(|&(partition, offset)| (partition, Ok(offset))).collect();
                 let partitions = cursor.places.iter().map(|&(partition, _)| partition).collect();
+                (Walk::Forward, between(topic, starts, ends(partitions).await), cursor)
+            }
+            (Begin::Followed(cursor), _) => {
+                // A partition that was added since is read from its start.
+                let reached: BTreeMap<PartitionIndex, u64> = cursor.places.iter().copied().collect();
+                let next = |partition| reached.get(&partition).copied().or(start(topic, partition)).unwrap_or(0);
+                let starts = partitions.iter().map(|&partition| (partition, Ok(next(partition)))).collect();
                 (Walk::Forward, between(topic, starts, ends(partitions).await), cursor)
             }
             (Begin::Ends, _) => {

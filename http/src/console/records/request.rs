@@ -21,6 +21,8 @@ use crate::{
 const PARAMETERS: [&str; 9] = ["q", "by", "all", "where", "grep", "from", "until", "partition", "fields"];
 /// The columns of a download, unless the form names others.
 const CSV_COLUMNS: &str = "partition,offset,arrival_utc,timestamp_utc,key,value,headers";
+/// The same while a leader may run a build that does not report arrival times.
+const CSV_COLUMNS_DURING_UPGRADE: &str = "partition,offset,timestamp_utc,key,value,headers";
 
 #[derive(Debug)]
 pub(super) struct Request<'a> {
@@ -124,7 +126,7 @@ impl<'a> Request<'a> {
 
     /// Returns true if the form has more than a start position.
     pub(super) fn is_narrowed(&self) -> bool {
-        self.is_search() || self.columns.is_some() || !self.fields.get("partition").is_empty()
+        self.is_search() || self.columns.is_some() || self.partition.is_some()
     }
 
     /// Timestamps may be out of order, so their range is a filter. Older pages go back beyond a time in the search box.
@@ -145,9 +147,10 @@ impl<'a> Request<'a> {
     }
 
     /// Returns the URL of the same search in the API, as CSV.
-    pub(super) fn csv_url(&self, topic: &TopicInfo) -> String {
+    pub(super) fn csv_url(&self, topic: &TopicInfo, has_arrival_times: bool) -> String {
+        let default_columns = if has_arrival_times { CSV_COLUMNS } else { CSV_COLUMNS_DURING_UPGRADE };
         let Criteria { text, regex, conditions } = self.criteria.clone();
-        let columns = Some(self.fields.get("fields")).filter(|list| !list.is_empty()).unwrap_or(CSV_COLUMNS);
+        let columns = Some(self.fields.get("fields")).filter(|list| !list.is_empty()).unwrap_or(default_columns);
         let mut parameters = vec![("format", "csv".to_owned()), ("fields", columns.to_owned())];
         parameters.extend(text.map(|text| ("text", text)));
         parameters.extend(regex.map(|regex| ("grep", regex)));

@@ -22,7 +22,7 @@ pub(in crate::console) enum Search {
     Time { ms: i64 },
     /// Records with this key.
     Key(String),
-    /// Records that meet this condition on a header or a part of the value.
+    /// Records that meet this condition on a field.
     Condition(String),
     /// Records with this text in their keys, values or headers.
     Text(String),
@@ -47,9 +47,7 @@ pub(in crate::console) fn parse(line: &str, now_ms: i64) -> Result<Search, Strin
     if let Some(key) = line.strip_prefix("key:") {
         return needle(key).map(Search::Key);
     }
-    if ["value.", "value[", "header."].iter().any(|start| line.starts_with(start))
-        && line.contains(['=', '<', '>', '~'])
-    {
+    if is_condition(line) {
         return needle(line).map(Search::Condition);
     }
     if let Ok(offset) = digits(line) {
@@ -62,6 +60,14 @@ pub(in crate::console) fn parse(line: &str, now_ms: i64) -> Result<Search, Strin
         return Ok(Search::Offset { partition: Some(partition), offset });
     }
     needle(line).map(Search::Text)
+}
+
+/// Returns true if the input begins with a field, and has an operator.
+fn is_condition(line: &str) -> bool {
+    let has_part = ["value.", "value[", "header."].iter().any(|start| line.starts_with(start));
+    let is_operator = |text: &str| ["=", "<", ">", "!=", "!~"].iter().any(|operator| text.starts_with(operator));
+    let after_name = ["key", "value", "timestamp_ms", "timestamp"].iter().find_map(|name| line.strip_prefix(name));
+    has_part && line.contains(['=', '<', '>', '~']) || after_name.is_some_and(|rest| is_operator(rest.trim_start()))
 }
 
 /// Only digits: `+1` is a text.
@@ -118,7 +124,12 @@ mod tests {
         assert_eq!(read("@1700000000"), Ok(Search::Time { ms: 1_700_000_000_000 }));
         assert_eq!(read("key:order-17"), Ok(Search::Key("order-17".to_owned())));
         assert_eq!(read("value.total > 1"), Ok(Search::Condition("value.total > 1".to_owned())));
-        assert_eq!(read("key=1"), text("key=1"));
+        for line in ["key=1", "key != k", "key=~^k", "value=~denied", "value!~x", "timestamp_ms<5"] {
+            assert_eq!(read(line), Ok(Search::Condition(line.to_owned())));
+        }
+        for line in ["keys=1", "value!", "key value=1"] {
+            assert_eq!(read(line), text(line));
+        }
         assert_eq!(read("order 17"), text("order 17"));
         for line in ["-1", "+1", "1.5", "3@x", "anna@shop.example", "99999999999999999999", "\"", "\"\""] {
             assert_eq!(read(line), text(line));

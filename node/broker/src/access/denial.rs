@@ -15,7 +15,10 @@ pub(super) fn unknown_topic(id: TopicId, named: Option<&TopicName>) -> ApiError 
 
 /// The error for a topic name on which the client has no permission, whether or not the topic exists.
 pub(super) fn hidden_topic(state: &MetadataState, identity: &Identity, name: &TopicName, wanted: &Grant) -> ApiError {
-    let advice = match (identity.user(), limited_token(state, identity, wanted)) {
+    // A producer also begins with a lookup.
+    let to_append = Grant::append(name.into());
+    let token = limited_token(state, identity, wanted).or_else(|| limited_token(state, identity, &to_append));
+    let advice = match (identity.user(), token) {
         (None, _) => "unauthenticated clients have no permission on it: log in".to_owned(),
         (_, Some(login)) => format!("the token {login} is limited to other permissions: use another token"),
         (Some(user), None) => {

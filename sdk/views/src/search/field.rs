@@ -2,6 +2,8 @@
 
 use quorate::Record;
 
+use super::escapes::unescape;
+
 /// A part of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Field {
@@ -49,7 +51,12 @@ impl Field {
                     (name, after) => (name.trim(), after),
                 },
             };
-            names.push(name.to_owned());
+            // A name may have been copied from a record.
+            let is_member = names.first().is_some_and(|first| first == "value");
+            let unescaped = unescape(name.as_bytes()).filter(|_| is_member);
+            names.push(
+                unescaped.map_or_else(|| name.to_owned(), |name| String::from_utf8_lossy(&name.text).into_owned()),
+            );
             rest = after.strip_prefix(']').unwrap_or(after).trim_start();
             let Some(next) = rest.strip_prefix(['.', '[']) else { break };
             rest = next;

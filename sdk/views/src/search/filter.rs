@@ -6,6 +6,7 @@ use quorate::Record;
 
 use super::{
     condition::Condition,
+    escapes::unescape,
     field::Field,
     parsed,
     pattern::{POSITIONS_MAX, Pattern, TooSlow},
@@ -60,9 +61,16 @@ impl RecordFilter {
     /// # Errors
     /// A message that names the invalid part.
     pub fn with_text(self, text: &str) -> Result<Self, String> {
-        let mut positions_left = POSITIONS_MAX;
-        let compile =
-            |text: &str| Pattern::compile(&format!("(?i){}", regex_syntax::escape(text)), &mut positions_left);
+        let mut positions_left = 2 * POSITIONS_MAX;
+        let compile = |text: &str| {
+            let mut pattern = format!("(?i){}", regex_syntax::escape(text));
+            // A text that was copied from one record also finds those that were escaped differently.
+            let unescaped = unescape(text.as_bytes()).and_then(|unescaped| String::from_utf8(unescaped.text).ok());
+            if let Some(unescaped) = unescaped {
+                pattern = format!("{pattern}|{}", regex_syntax::escape(&unescaped));
+            }
+            Pattern::compile(&pattern, &mut positions_left)
+        };
         Ok(Self { text: Some(parsed("text", text, compile)?), ..self })
     }
 

@@ -72,6 +72,13 @@ impl RecordLayout {
         self.fields.iter().any(|(_, field)| matches!(field, Field::Arrival | Field::ArrivalUtc))
     }
 
+    /// Returns true if some fields of a record are empty because its value is not JSON.
+    #[must_use]
+    pub fn lacks_json(&self, record: &quorate::Record) -> bool {
+        let has_parts = self.fields.iter().any(|(_, field)| matches!(field, Field::Member(_)));
+        has_parts && record.value.as_deref().is_some_and(|value| json::find(Some(value), &[""; 0]).is_err())
+    }
+
     /// Selects the fields of a record that arrived at `arrival_ms`.
     #[must_use]
     pub fn row<'a>(&'a self, view: &RecordView<'a>, arrival_ms: Option<i64>) -> RecordRow<'a> {

@@ -172,3 +172,12 @@ fn fields_that_no_record_has_are_named() {
     second_page.observe(&Record::new("text", 0).with_header("y", ""), None);
     assert_eq!(Vec::from_iter(second_page.missing()), ["value.usr.name"]);
 }
+
+#[test]
+fn a_text_or_a_name_that_was_copied_from_one_encoder_finds_the_other() {
+    for value in [r#"{"na\u00efve":"Ren\u00e9"}"#, r#"{"naïve":"René"}"#] {
+        let by_text = RecordFilter::default().with_text(r"ren\u00e9").unwrap();
+        let by_name = RecordFilter::new(None, &[r#"value."na\u00efve"=René"#]).unwrap();
+        assert_eq!([by_text, by_name].map(|filter| filter.check(&Record::new(value, 0))), [Match::Yes; 2], "{value}");
+    }
+}
