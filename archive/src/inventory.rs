@@ -88,7 +88,7 @@ impl Archives {
     ) -> Result<(), ArchiveError> {
         let is_wanted = |partition: PartitionId| wanted(partition.topic);
         let snapshot = archive.snapshot(point, is_wanted).await?;
-        let mut inventory = self.inventory(archive, (&snapshot.contents.tracks, &snapshot.pieces), is_wanted).await?;
+        let mut inventory = self.inventory(archive, &snapshot.contents.tracks, &snapshot.pieces, is_wanted).await?;
         if let Some((turn, suspects)) = scrub {
             archive.scrub(&mut inventory, turn, &suspects).await;
         }
@@ -102,7 +102,8 @@ impl Archives {
     pub async fn inventory(
         &self,
         archive: &Archive,
-        (tracks, pieces): (&BTreeMap<PartitionId, Track>, &BTreeMap<PartitionId, Vec<Piece>>),
+        tracks: &BTreeMap<PartitionId, Track>,
+        pieces: &BTreeMap<PartitionId, Vec<Piece>>,
         wanted: impl Fn(PartitionId) -> bool,
     ) -> Result<Inventory, ArchiveError> {
         let mut listings = Vec::new();

@@ -27,7 +27,7 @@ pub use inventory::{Inventory, Needs};
 pub use listing::Chunks;
 pub use locations::Archives;
 pub use pace::Pace;
-pub use pack::{Piece, Pieces, Tail, Track};
+pub use pack::{PackName, Piece, Pieces, Tail, Track};
 pub use point::{Contents, PointName, Snapshot};
 pub use quorate_archive_format::{
     Chain, Change, ChunkName, ChunkRef, Format, Hash, OBJECT_BYTES_MAX, Owner, Position, StartMax, Times,

@@ -127,7 +127,8 @@ impl Archives {
         &self,
         own: &Archive,
         partition: PartitionId,
-        (chain, log_start_offset): (&Chain, u64),
+        chain: &Chain,
+        log_start_offset: u64,
     ) -> Result<(Vec<StoredChunk>, usize), ArchiveError> {
         let Some((last, _)) = chain.released else { return Ok(Default::default()) };
         let mut places = self.places(Owner { cluster: own.cluster, partition }, &chain.origins);

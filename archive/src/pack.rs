@@ -118,17 +118,24 @@ impl Pieces {
     }
 }
 
+/// The name of a pack.
+#[derive(Clone, Copy, Debug)]
+pub struct PackName {
+    /// The round in which it is uploaded.
+    pub round: u64,
+    /// The node that uploads it.
+    pub node: NodeId,
+    /// Counts the node's packs in the round.
+    pub number: u64,
+}
+
 impl Archive {
-    /// Uploads runs of entries as one pack, and returns their places. `number` counts the node's packs in the round.
+    /// Uploads runs of entries as one pack, and returns their places.
     ///
     /// # Errors
     /// If the store fails.
-    pub async fn put_pack(
-        &self,
-        (round, node, number): (u64, NodeId, u64),
-        runs: Vec<Vec<Frame>>,
-    ) -> Result<Vec<Piece>, ArchiveError> {
-        let pack = [round, node.0, number];
+    pub async fn put_pack(&self, name: PackName, runs: Vec<Vec<Frame>>) -> Result<Vec<Piece>, ArchiveError> {
+        let pack = [name.round, name.node.0, name.number];
         let format = self.format;
         let pace = self.pace.clone();
         let encode = move || {

@@ -78,26 +78,29 @@ impl Seek {
 
 /// A block of a chunk.
 #[derive(Clone, Debug)]
-pub struct StoredBlock(StoredChunk, Block);
+pub struct StoredBlock {
+    chunk: StoredChunk,
+    block: Block,
+}
 
 impl StoredBlock {
     /// The times of its entries.
     #[must_use]
     pub fn times(&self) -> Times {
-        self.1.times
+        self.block.times
     }
 
     fn key(&self) -> Key {
-        (self.0.name.id, self.1.start.index)
+        (self.chunk.name.id, self.block.start.index)
     }
 
     fn bytes(&self) -> u64 {
-        let count = self.1.end.index.saturating_sub(self.1.start.index);
-        self.1.part.length.saturating_add(count.saturating_mul(size_of::<Frame>() as u64)).max(CACHED_BYTES_MIN)
+        let count = self.block.end.index.saturating_sub(self.block.start.index);
+        self.block.part.length.saturating_add(count.saturating_mul(size_of::<Frame>() as u64)).max(CACHED_BYTES_MIN)
     }
 
     fn fetch(&self) -> Fetch<Arc<[Frame]>> {
-        self.0.span(self.1, self.1).fetch(self.1)
+        self.chunk.span(self.block, self.block).fetch(self.block)
     }
 }
 
@@ -107,7 +110,15 @@ fn fetch_header(chunk: &StoredChunk) -> Fetch<Arc<Header>> {
 }
 
 fn blocks_of<'a>(chunk: &'a StoredChunk, header: &'a Header) -> impl Iterator<Item = StoredBlock> {
-    header.blocks.iter().map(|block| StoredBlock(chunk.clone(), *block))
+    header.blocks.iter().map(|block| StoredBlock { chunk: chunk.clone(), block: *block })
+}
+
+/// A listing without damage.
+#[derive(Clone, Debug, Default)]
+struct KnownChunks {
+    chunks: Arc<Chunks>,
+    /// The number of origins that the chain had.
+    origins: usize,
 }
 
 /// Reads the released chunks of one partition, and remembers their names.
@@ -117,8 +128,8 @@ pub struct Reader {
     owner: Owner,
     /// Has space for one listing, with its time.
     listing: Cache<(Arc<Chunks>, Instant)>,
-    /// The last complete listing, with the number of origins.
-    known: Arc<Mutex<(Arc<Chunks>, usize)>>,
+    /// The last complete listing.
+    known: Arc<Mutex<KnownChunks>>,
 }
 
 impl Reader {
@@ -141,7 +152,8 @@ impl Reader {
             let known = self.known.clone();
             let list = async move {
                 let is_first = |name: ChunkName| name.offset <= log_start_offset;
-                let earlier = Some(known.lock().clone()).filter(|known| known.1 == origins).unwrap_or_default().0;
+                let earlier =
+                    Some(known.lock().clone()).filter(|known| known.origins == origins).unwrap_or_default().chunks;
                 let newest = earlier.list.last().map(|chunk| chunk.name).filter(|name| name.index < last.name.index);
                 let mut chunks = follow(&places, last.name, newest, is_first).await?;
                 if chunks.list.first().zip(newest).is_some_and(|(first, newest)| first.name.previous == newest.id) {
@@ -150,7 +162,7 @@ impl Reader {
                 }
                 let chunks = Arc::new(chunks);
                 if chunks.damage.is_none() {
-                    *known.lock() = (chunks.clone(), origins);
+                    *known.lock() = KnownChunks { chunks: chunks.clone(), origins };
                 }
                 Ok((chunks, Instant::now()))
             };
@@ -210,7 +222,7 @@ impl Reader {
         let absent = || chunks.damage.clone().unwrap_or_else(|| ArchiveError::NotFound("no chunk has it".to_owned()));
         let next = chunks.list.partition_point(|chunk| !start.is_before(chunk.name.index, chunk.name.offset));
         let mut blocks = self.blocks(chunks.list[..next].last().ok_or_else(absent)?).await?;
-        blocks.retain(|block| start.is_before(block.1.end.index, block.1.end.offset));
+        blocks.retain(|block| start.is_before(block.block.end.index, block.block.end.offset));
         let first = self.entries(blocks.first().ok_or_else(absent)?).await?;
         let skipped = first.partition_point(|entry| !start.is_before(entry.index + 1, entry.next_offset));
         let mut read = Vec::new();
@@ -248,14 +260,14 @@ impl Reader {
     /// the cache has no space for them.
     fn download(&self, blocks: &[StoredBlock]) -> bool {
         let cache = &self.archives.caches.blocks;
-        let is_wanted = |block: &&StoredBlock| block.0.name == blocks[0].0.name && !cache.contains(block.key());
+        let is_wanted = |block: &&StoredBlock| block.chunk.name == blocks[0].chunk.name && !cache.contains(block.key());
         let wanted = &blocks[..blocks.iter().take_while(is_wanted).count()];
-        let Some(span) = wanted.last().map(|last| last.0.span(wanted[0].1, last.1)) else { return true };
+        let Some(span) = wanted.last().map(|last| last.chunk.span(wanted[0].block, last.block)) else { return true };
         if wanted.iter().map(StoredBlock::bytes).fold(0, u64::saturating_add) > cache.space_ahead() {
             return false;
         }
         for block in wanted {
-            cache.get_ahead(block.key(), block.bytes(), || span.fetch(block.1));
+            cache.get_ahead(block.key(), block.bytes(), || span.fetch(block.block));
         }
         true
     }

@@ -165,7 +165,8 @@ impl Location {
 
     async fn request<'a, T>(
         &self,
-        (operation, name): (Operation, &str),
+        operation: Operation,
+        name: &str,
         request: impl Fn() -> BoxFuture<'a, io::Result<T>>,
         bytes: impl Fn(&T) -> usize,
     ) -> Result<T, ArchiveError> {
@@ -214,7 +215,7 @@ impl Location {
         let is_beyond = |name: &String| before.is_some_and(|before| name.as_str() >= before);
         loop {
             let list = || self.store.list_page(directory.to_owned(), after.to_owned(), token.clone());
-            let (page, next) = self.request((Operation::List, directory), list, |_| 0).await?;
+            let (page, next) = self.request(Operation::List, directory, list, |_| 0).await?;
             token = next.filter(|_| !page.iter().any(is_beyond));
             names.extend(page.into_iter().filter(|name| name.as_str() > after && !is_beyond(name)));
             if token.is_none() {
@@ -325,14 +326,14 @@ impl Archive {
         let path = self.path(name);
         let bytes = data.len();
         let put = || self.location.store.put_paced(path.clone(), data.clone(), self.pace.clone());
-        self.location.request((Operation::Put, &path), put, |()| bytes).await
+        self.location.request(Operation::Put, &path, put, |()| bytes).await
     }
 
     pub(crate) async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Bytes, ArchiveError> {
         let path = self.path(name);
         let size = |data: &Option<Bytes>| data.as_ref().map_or(0, Bytes::len);
         let get = || self.location.store.get(path.clone(), range.clone());
-        self.location.request((Operation::Get, &path), get, size).await?.ok_or_else(|| self.missing(name))
+        self.location.request(Operation::Get, &path, get, size).await?.ok_or_else(|| self.missing(name))
     }
 
     pub(crate) async fn list(&self, directory: &str, after: &str) -> Result<Vec<String>, ArchiveError> {
@@ -351,7 +352,7 @@ impl Archive {
 
     pub(crate) async fn delete(&self, name: &str) -> Result<(), ArchiveError> {
         let path = self.path(name);
-        self.location.request((Operation::Delete, &path), || self.location.store.delete(path.clone()), |()| 0).await
+        self.location.request(Operation::Delete, &path, || self.location.store.delete(path.clone()), |()| 0).await
     }
 
     pub(crate) fn missing(&self, name: &str) -> ArchiveError {

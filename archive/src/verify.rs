@@ -106,7 +106,10 @@ impl Archive {
                 newest = Some(hash);
             }
             verifier.check(&mut partitions, std::mem::take(&mut pieces)).await?;
-            verifier.advance(|report| (report.points, report.newest) = (report.points + names.len() as u64, newest));
+            verifier.advance(|report| {
+                report.points += names.len() as u64;
+                report.newest = newest;
+            });
         }
         let mut report = verifier.report.into_inner().0;
         if let Some((partition, _)) =
@@ -172,8 +175,8 @@ impl<P: FnMut(&Report)> Verifier<'_, P> {
             // It may have expired before it was copied.
             let copied = known.inherited.take_if(|_| track.chain.origins.is_empty());
             let copied = copied.filter(|chunk| chunk.name.offset >= track.start_max.offset);
-            self.check_chunks(partition, known, (&track, copied), |name| name.offset <= track.start_max.offset).await?;
-            self.check_chunks(partition, known, (&track, track.chain.last), track.first_needed()).await?;
+            self.check_chunks(partition, known, &track, copied, |name| name.offset <= track.start_max.offset).await?;
+            self.check_chunks(partition, known, &track, track.chain.last, track.first_needed()).await?;
         }
         Ok(())
     }
@@ -182,7 +185,8 @@ impl<P: FnMut(&Report)> Verifier<'_, P> {
         &self,
         partition: PartitionId,
         known: &mut Partition,
-        (track, mut next): (&Track, Option<ChunkRef>),
+        track: &Track,
+        mut next: Option<ChunkRef>,
         mut is_first: impl FnMut(ChunkName) -> bool,
     ) -> Result<(), ArchiveError> {
         while let Some(named) = next.take().filter(|named| known.chunks.insert(named.hash)) {

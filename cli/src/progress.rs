@@ -99,6 +99,13 @@ async fn blocked_removal(context: &Context, client: &Client, tasks: &Tasks) -> O
     Some(format!("node {}: {}", condition.node, condition.message))
 }
 
+/// The part of a task that is done, and all of it, in the same unit.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Extent {
+    pub(crate) done: u64,
+    pub(crate) total: u64,
+}
+
 /// A progress indicator on stderr.
 pub(crate) enum Display {
     Bar(ProgressBar),
@@ -141,16 +148,16 @@ impl Display {
         let line =
             waits.clone().unwrap_or_else(|| format!("{replicas}, {} of {}{left}", ByteSize(done), ByteSize(total)));
         let message = waits.unwrap_or_else(|| format!("{replicas}{left}"));
-        self.update(&message, (done, total), has_line.then_some((line, json)));
+        self.update(&message, Extent { done, total }, has_line.then_some((line, json)));
     }
 
     /// Shows `message` and the bytes on the bar. Without a terminal, prints `line` as text or as JSON, if it is due.
-    pub(crate) fn update(&mut self, message: &str, (done, total): (u64, u64), line: Option<(String, Value)>) {
+    pub(crate) fn update(&mut self, message: &str, extent: Extent, line: Option<(String, Value)>) {
         match self {
             Self::Bar(bar) => {
                 bar.set_message(visible(message, "").into_owned());
-                bar.set_length(total);
-                bar.set_position(done);
+                bar.set_length(extent.total);
+                bar.set_position(extent.done);
             }
             Self::Lines { format, last } => {
                 let Some((text, json)) = line else { return };
@@ -210,7 +217,8 @@ async fn look(
             Ok((tasks, info)) => {
                 heard = Instant::now();
                 progress.take(&tasks);
-                let done_at_first = *done_at_first.get_or_insert(progress.bytes().0);
+                let (done_bytes, _) = progress.bytes();
+                let done_at_first = *done_at_first.get_or_insert(done_bytes);
                 let followed = Followed { done: done(&tasks, &info), moved: progress.moved, left: progress.left };
                 if followed.done || began.elapsed() + POLL_INTERVAL >= wait {
                     return Ok(followed);

@@ -123,7 +123,8 @@ fn operations(path: &mut PathItem) -> impl Iterator<Item = &mut Operation> {
 /// # Errors
 /// Returns an error if serialization fails.
 pub fn document() -> Result<String, serde_json::Error> {
-    text(&routes().1)
+    let (_, document) = routes();
+    text(&document)
 }
 
 fn text(document: &Document) -> Result<String, serde_json::Error> {

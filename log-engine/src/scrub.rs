@@ -12,7 +12,7 @@ use std::{
 use crate::{
     BackgroundBudget, BackgroundWork, FrameError, Hole, ReadError, SegmentExtent,
     open_logs::OpenLogs,
-    read::{Stretch, Walk, open_segment_file},
+    read::{Stretch, Walk, WalkSource, open_segment_file},
     shared::Shared,
 };
 use parking_lot::{Condvar, Mutex};
@@ -210,7 +210,8 @@ fn damages(log: &Shared, stretch: &Stretch, end_index: u64, pace: &mut dyn FnMut
     // The page cache would hide damage on the disk.
     handle.will_not_need(0..extent.end);
     let mut holes = Vec::new();
-    let mut walk = Walk::new((&*handle, &file.path), extent, None, u64::MAX, log.payload_bytes_max, CHUNK);
+    let source = WalkSource { file: &*handle, path: &file.path, extent };
+    let mut walk = Walk::new(source, None, Walk::NO_END, log.payload_bytes_max, CHUNK);
     let mut read = 0;
     loop {
         let step = walk.find().and_then(|found| found.map(|found| walk.take(&found)).transpose());

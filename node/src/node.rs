@@ -7,7 +7,7 @@ use quorate_cluster_config::{Address, ArchiveConfig, ClusterId, ExtendedConfig, 
 use quorate_log_engine::LogEngine;
 use quorate_node_broker::{Broker, audit, session::ClientListener};
 use quorate_node_cluster::{
-    Build, Cluster, Healing, PeerServer,
+    Build, Cluster, ClusterParts, Healing, PeerServer,
     certificates::Certificates,
     check_seeds,
     data_dir::{DataDir, Stamps, check_mounted, verify_journal_is_unused},
@@ -136,8 +136,13 @@ impl Node {
             Some(address) => Some(listen(&seams.net, address, "--http-listen").await?),
             None => None,
         };
-        let with = (config.clone(), seams.clone(), data_dir.clone());
-        let store = tokio::task::spawn_blocking(move || rejoin::open_store(&with.0, &with.1, &with.2))
+        let open_store = {
+            let config = config.clone();
+            let seams = seams.clone();
+            let data_dir = data_dir.clone();
+            move || rejoin::open_store(&config, &seams, &data_dir)
+        };
+        let store = tokio::task::spawn_blocking(open_store)
             .await
             .unwrap_or_else(|error| Err(KvError(error.to_string()).into()))?;
         let store: Arc<dyn KvStore> = opened.insert(healing.disk.store(store, &data_dir.store())).clone();
@@ -152,15 +157,16 @@ impl Node {
         }
         let archives = seams.archive.open(&config.archive)?;
         let net = dialer(&config, &seams, &data_dir, &store).await?;
-        let cluster = Cluster::new(
-            (config.clone(), healing.clone()),
-            store.clone(),
-            net.clone(),
-            seams.build,
+        let cluster = Cluster::new(ClusterParts {
+            config: config.clone(),
+            healing: healing.clone(),
+            store: store.clone(),
+            net: net.clone(),
+            build: seams.build,
             identity,
             certificates,
-            service_manager::status,
-        );
+            report_progress: service_manager::status,
+        });
         cluster.directory().update(stored_nodes(&*store)?.into_iter().map(|node| (node.id, node.place.peer_address)));
         let broker = Broker::new(cluster.clone());
         read_secrets(&cluster)?;

@@ -45,10 +45,12 @@ const READ_BYTES_MAX: usize = 1 << 20;
 pub(crate) const OUTDATED_READS_MAX: usize = 8;
 
 /// The log of one replica, shared by Raft, the state machine and readers.
-///
-/// The second field is the log index after the last entry that this clone read to send to a follower.
 #[derive(Clone, Debug)]
-pub(crate) struct LogStore(Arc<Shared>, Option<u64>);
+pub(crate) struct LogStore {
+    shared: Arc<Shared>,
+    /// The log index after the last entry that this clone read to send to a follower.
+    read_end: Option<u64>,
+}
 
 /// Lock order: `order`, the partition's tracker, one of the other locks here, the log's own.
 #[derive(Debug)]
@@ -130,41 +132,41 @@ impl LogStore {
             snapshots,
             catch_up,
         });
-        Self(shared, None)
+        Self { shared, read_end: None }
     }
 
     pub(crate) fn log(&self) -> &Log {
-        &self.0.log
+        &self.shared.log
     }
 
     pub(crate) fn vote_write_time(&self) -> Duration {
-        *self.0.vote_write_time.lock()
+        *self.shared.vote_write_time.lock()
     }
 
     pub(crate) fn scanned_from(&self) -> u64 {
-        self.0.scanned_from
+        self.shared.scanned_from
     }
 
     /// The greatest log id known to be committed.
     pub(crate) fn committed(&self) -> Option<LogId> {
-        *self.0.committed.lock()
+        *self.shared.committed.lock()
     }
 
     /// Follows the durable end of the metadata log. The log of a partition does not publish its own.
     pub(crate) fn durable_end(&self) -> watch::Receiver<DurableEnd> {
-        self.0.durable_end().subscribe()
+        self.shared.durable_end().subscribe()
     }
 
     /// The greatest log id that is both committed and on this replica's stable storage. Only this one may be saved
     /// elsewhere as committed.
     pub(crate) fn durable_committed(&self) -> Option<LogId> {
-        let index = self.committed()?.index.min(self.0.log.durable_through()?);
-        Some(log_id(self.0.log.term_of(index)?, index))
+        let index = self.committed()?.index.min(self.shared.log.durable_through()?);
+        Some(log_id(self.shared.log.term_of(index)?, index))
     }
 
     /// Describes the unreadable parts of the log, if any.
     pub(crate) fn damage(&self) -> Option<String> {
-        let mut holes = self.0.log.holes();
+        let mut holes = self.shared.log.holes();
         holes.retain(|hole| !hole.indexes.is_empty());
         match &holes[..] {
             [] => None,
@@ -174,17 +176,17 @@ impl LogStore {
     }
 
     pub(crate) fn snapshots(&self) -> &Snapshots {
-        &self.0.snapshots
+        &self.shared.snapshots
     }
 
     /// Returns true if the log has exactly this entry, or it is the last one that was trimmed away.
     pub(crate) fn holds(&self, id: LogId) -> bool {
-        self.0.log.term_of(id.index) == Some(id.leader_id.term)
+        self.shared.log.term_of(id.index) == Some(id.leader_id.term)
     }
 
     /// Returns true if the entry at this log index is old: no longer in memory.
     pub(crate) fn is_old(&self, index: u64) -> bool {
-        self.0.log.is_cold(index)
+        self.shared.log.is_cold(index)
     }
 
     /// Drops the whole log and restarts it after `last`, with the state of a snapshot. The receiver resolves when that
@@ -195,7 +197,7 @@ impl LogStore {
         state: &GroupState,
         snapshot: &Snapshot,
     ) -> io::Result<oneshot::Receiver<io::Result<()>>> {
-        if self.0.log.next_index() > last.index + 1 {
+        if self.shared.log.next_index() > last.index + 1 {
             // Raft has truncated the entries that conflict with the snapshot.
             return Err(io::Error::other(format!("the log conflicts with the snapshot that ends at {last}")));
         }
@@ -205,20 +207,20 @@ impl LogStore {
             GroupState::Metadata(_) | GroupState::Elsewhere => 0,
         };
         let start = LogStart { index: last.index + 1, term: last.leader_id.term, offset };
-        let shared = self.0.clone();
+        let shared = self.shared.clone();
         let done = move |result: Result<(), LogFailure>| {
             shared.send_durable_end();
             drop(done.send(result.map_err(io::Error::from)));
         };
-        let _order = self.0.order.lock();
+        let _order = self.shared.order.lock();
         let restart_log = || {
-            *self.0.truncations.lock() += 1;
-            *self.0.memberships.lock() = Memberships::from(snapshot.meta.last_membership.clone());
-            let mut committed = self.0.committed.lock();
+            *self.shared.truncations.lock() += 1;
+            *self.shared.memberships.lock() = Memberships::from(snapshot.meta.last_membership.clone());
+            let mut committed = self.shared.committed.lock();
             *committed = (*committed).max(Some(last));
-            self.0.log.restart_at(start, snapshot.snapshot.clone(), Box::new(done));
+            self.shared.log.restart_at(start, snapshot.snapshot.clone(), Box::new(done));
         };
-        match (&self.0.partition, state) {
+        match (&self.shared.partition, state) {
             (Some(partition), GroupState::Partition(state)) => partition.restart(last.index, state, restart_log),
             _ => restart_log(),
         }
@@ -227,23 +229,23 @@ impl LogStore {
 
     /// The last membership in the log, committed or not.
     pub(crate) fn last_membership(&self) -> StoredMembership {
-        self.0.memberships.lock().before(u64::MAX)
+        self.shared.memberships.lock().before(u64::MAX)
     }
 
     pub(crate) fn last_log_id(&self) -> Option<LogId> {
-        let last = self.0.log.next_index().checked_sub(1)?;
-        Some(log_id(self.0.log.term_of(last)?, last))
+        let last = self.shared.log.next_index().checked_sub(1)?;
+        Some(log_id(self.shared.log.term_of(last)?, last))
     }
 
     /// Turns entries into frames, deciding the outcome of each batch on the way.
     ///
     /// Collects the entries' claims in `claims`, to be held until the entries are on stable storage.
     fn frames(&self, entries: impl IntoIterator<Item = Entry>, claims: &mut Vec<Claim>) -> io::Result<Vec<Frame>> {
-        let mut tracker = self.0.partition.as_ref().map(|partition| partition.tracker());
+        let mut tracker = self.shared.partition.as_ref().map(|partition| partition.tracker());
         let decide = |entry: Entry| {
             if let EntryPayload::Membership(membership) = &entry.payload {
-                let mut memberships = self.0.memberships.lock();
-                memberships.settle(*self.0.committed.lock());
+                let mut memberships = self.shared.memberships.lock();
+                memberships.settle(*self.shared.committed.lock());
                 memberships.push(StoredMembership::new(Some(entry.log_id), membership.clone()));
             }
             let mut frame = codec::frame_of(&entry);
@@ -261,11 +263,11 @@ impl LogStore {
     /// Appends entries and a vote while Raft is not running. The receiver resolves when they are on stable storage.
     pub(crate) fn force(&self, entries: Vec<Entry>, vote: quorate_log_engine::Vote) -> io::Result<Forced> {
         let (done, forced) = oneshot::channel();
-        let _order = self.0.order.lock();
+        let _order = self.shared.order.lock();
         let frames = self.frames(entries, &mut Vec::new())?;
-        self.0.log.save_vote(vote, Box::new(|_| ()));
+        self.shared.log.save_vote(vote, Box::new(|_| ()));
         let done = Box::new(move |result| drop(done.send(result)));
-        self.0.log.append(frames, done).into_iter().for_each(|base_index| self.checkpoint(base_index));
+        self.shared.log.append(frames, done).into_iter().for_each(|base_index| self.checkpoint(base_index));
         Ok(forced)
     }
 
@@ -274,14 +276,14 @@ impl LogStore {
     /// Called with `order` held, so that nothing else changes the log. Entries already in the segment are undone in a
     /// copy of the state. Encoding up to ten thousand producers takes long, so another thread does it.
     fn checkpoint(&self, base_index: u64) {
-        let membership = self.0.memberships.lock().before(base_index);
-        let state = match &self.0.partition {
+        let membership = self.shared.memberships.lock().before(base_index);
+        let state = match &self.shared.partition {
             Some(partition) => GroupState::Partition(partition.tracker().state_before(base_index)),
             None => GroupState::Elsewhere,
         };
         let checkpoint = Checkpoint { membership, state };
-        let shared = self.0.clone();
-        let truncations = *self.0.truncations.lock();
+        let shared = self.shared.clone();
+        let truncations = *self.shared.truncations.lock();
         tokio::task::spawn_blocking(move || shared.keep(base_index, &checkpoint, truncations));
     }
 }
@@ -292,7 +294,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         range: R,
     ) -> Result<Vec<Entry>, io::Error> {
         let (start, end) = bounds(&range);
-        let end = end.min(self.0.log.next_index());
+        let end = end.min(self.shared.log.next_index());
         let mut entries: Vec<Entry> = Vec::new();
         // openraft requires the whole range, so read on in steps of `READ_BYTES_MAX`.
         while start + (entries.len() as u64) < end {
@@ -330,17 +332,20 @@ impl RaftLogReader<TypeConfig> for LogStore {
     /// before the search ends, and the follower usually has these entries already.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
         let is_old = self.is_old(start);
-        let begins_anew = is_old && self.1 != Some(start);
+        let begins_anew = is_old && self.read_end != Some(start);
         let end = if begins_anew { start + 1 } else { end };
-        let bytes_max =
-            if is_old { self.0.catch_up.step(self.0.log.background().step(READ_BYTES_MAX)) } else { READ_BYTES_MAX };
+        let bytes_max = if is_old {
+            self.shared.catch_up.step(self.shared.log.background().step(READ_BYTES_MAX))
+        } else {
+            READ_BYTES_MAX
+        };
         let entries = self.read(start, end, bytes_max).await?;
-        self.1 = Some(start + entries.len() as u64);
+        self.read_end = Some(start + entries.len() as u64);
         Ok(entries)
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        let vote = self.0.log.vote();
+        let vote = self.shared.log.vote();
         Ok(vote.map(|vote| Vote {
             leader_id: RaftLeaderId::new(vote.term, ReplicaId(vote.voted_for)),
             committed: vote.committed,
@@ -351,8 +356,10 @@ impl RaftLogReader<TypeConfig> for LogStore {
     /// last, and its callers rely on that. Given the first ones, a leader would attribute entries to a later term than
     /// their own, and its followers would reject them forever.
     async fn get_key_log_ids(&mut self, range: RangeInclusive<LogId>) -> Result<Vec<LogId>, io::Error> {
-        let starts = self.0.log.term_starts(range.start().index..=range.end().index);
-        let ends = starts.windows(2).filter(|pair| pair[0].0 != pair[1].0).map(|pair| (pair[0].0, pair[1].1 - 1));
+        let starts = self.shared.log.term_starts(range.start().index..=range.end().index);
+        let pairs = starts.iter().zip(starts.iter().skip(1));
+        let changes = pairs.filter(|((term, _), (next_term, _))| term != next_term);
+        let ends = changes.map(|((term, _), (_, next_start))| (*term, next_start - 1));
         Ok(ends.chain(starts.last().copied()).map(|(term, index)| log_id(term, index)).collect())
     }
 }
@@ -361,13 +368,13 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, io::Error> {
-        let start = self.0.log.start();
+        let start = self.shared.log.start();
         let last_purged_log_id = start.index.checked_sub(1).map(|last| log_id(start.term, last));
         Ok(LogState { last_purged_log_id, last_log_id: self.last_log_id() })
     }
 
     async fn get_log_reader(&mut self) -> Self {
-        Self(self.0.clone(), None)
+        Self { shared: self.shared.clone(), read_end: None }
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
@@ -378,15 +385,15 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             committed: vote.committed,
         };
         let began = Instant::now();
-        self.0.log.save_vote(vote, Box::new(move |result| drop(done.send(result))));
+        self.shared.log.save_vote(vote, Box::new(move |result| drop(done.send(result))));
         saved.await.map_err(io::Error::other)??;
-        *self.0.vote_write_time.lock() = began.elapsed();
+        *self.shared.vote_write_time.lock() = began.elapsed();
         Ok(())
     }
 
     /// In memory only: see [`LogStore::durable_committed`].
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        *self.0.committed.lock() = committed;
+        *self.shared.committed.lock() = committed;
         Ok(())
     }
 
@@ -399,10 +406,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let _order = self.0.order.lock();
+        let _order = self.shared.order.lock();
         let mut claims = Vec::new();
         let frames = self.frames(entries, &mut claims)?;
-        let shared = self.0.clone();
+        let shared = self.shared.clone();
         #[cfg(feature = "planted-bugs")]
         let callback = unless_told_early(callback);
         let began = frames.iter().any(|frame| frame.kind.is_batch()).then(Instant::now);
@@ -422,20 +429,20 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
-        let _order = self.0.order.lock();
+        let _order = self.shared.order.lock();
         let last = last.map(|id| id.index);
         let from = last.map_or(0, |last| last + 1);
         if let Some(committed) = self.committed().filter(|committed| committed.index >= from) {
             let reason = format!("refused to truncate from {from} on: the entry at {committed} was committed");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         }
-        if let Some(partition) = &self.0.partition {
+        if let Some(partition) = &self.shared.partition {
             partition.tracker().truncate_from(from);
         }
-        self.0.memberships.lock().truncate_from(from);
-        *self.0.truncations.lock() += 1;
-        let begun = self.0.log.truncate_after(last)?;
-        self.0.send_durable_end();
+        self.shared.memberships.lock().truncate_from(from);
+        *self.shared.truncations.lock() += 1;
+        let begun = self.shared.log.truncate_after(last)?;
+        self.shared.send_durable_end();
         begun.into_iter().for_each(|base_index| self.checkpoint(base_index));
         Ok(())
     }
@@ -446,7 +453,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     /// Only whole segments are deleted, since a recovery begins at a checkpoint. If `last` is inside a segment, as
     /// after a leader's snapshot that ends within this log, that segment stays.
     async fn purge(&mut self, last: LogId) -> Result<(), io::Error> {
-        let log = &self.0.log;
+        let log = &self.shared.log;
         if log.next_index() <= last.index {
             let reason =
                 format!("cannot purge up to {last}, which is beyond the end of the log: no such snapshot is installed");

@@ -54,15 +54,16 @@ fn meta_of(last_log_id: LogId, checkpoint: &Checkpoint) -> SnapshotMeta {
 
 /// The newest checkpoint of a log at or before `next_index`, as a snapshot. Blocks.
 pub(crate) fn of_checkpoint(log: &Log, next_index: u64) -> Option<Snapshot> {
-    decode(log, log.last_checkpoint(next_index)?)
+    let (index, data) = log.last_checkpoint(next_index)?;
+    decode(log, index, data)
 }
 
 /// Like [`of_checkpoint`], but fails if the checkpoint is unreadable, which does not prove that it is damaged.
 pub(crate) fn try_of_checkpoint(log: &Log, next_index: u64) -> Result<Option<Snapshot>, OpenError> {
-    Ok(log.checkpoints(next_index).next().transpose()?.and_then(|checkpoint| decode(log, checkpoint)))
+    Ok(log.checkpoints(next_index).next().transpose()?.and_then(|(index, data)| decode(log, index, data)))
 }
 
-fn decode(log: &Log, (next_index, data): (u64, bytes::Bytes)) -> Option<Snapshot> {
+fn decode(log: &Log, next_index: u64, data: bytes::Bytes) -> Option<Snapshot> {
     let last = next_index.checked_sub(1)?;
     let checkpoint = Checkpoint::decode(data.clone()).ok()?;
     let meta = meta_of(log_id(log.term_of(last)?, last), &checkpoint);

@@ -47,14 +47,15 @@ pub fn go_on_alone(
     let opened = open_log(environment, known, None, Some(&mut recovery))?;
     let machine = recovery.into_machine(opened.committed, environment.clock.clone());
     let store = LogStore::new(opened, Some(machine), environment.catch_up.clone());
+    let (new_replica, _) = new;
     let alone = Members::from([new]);
     let is_alone =
         store.last_membership().membership().nodes().map(|(replica, node)| (*replica, *node)).eq(alone.clone());
     if !is_alone {
-        force(&store, known.replica, new.0, (&alone, &Members::new()), None)?;
+        force(&store, known.replica, new_replica, ForcedMembers { voters: &alone, learners: &Members::new() }, None)?;
     }
     close(known.replica, store)?;
-    Ok(ReplicaRecords::new(environment.store.clone()).rename(known, new.0)?)
+    Ok(ReplicaRecords::new(environment.store.clone()).rename(known, new_replica)?)
 }
 
 /// The contents of a stopped metadata replica.
@@ -102,7 +103,8 @@ pub fn metadata_go_on_alone(
     let stay = known.filter(|(_, node)| !lost.contains(node));
     let (voters, learners): (Members, Members) = stay.partition(|(replica, _)| *replica == record.replica);
     let command = MetadataCommand::RecoverMetadata(decided.clone());
-    force(&store, record.replica, record.replica, (&voters, &learners), Some((&command, decided.decided_at_ms)))?;
+    let members = ForcedMembers { voters: &voters, learners: &learners };
+    force(&store, record.replica, record.replica, members, Some((&command, decided.decided_at_ms)))?;
     close(record.replica, store)
 }
 
@@ -138,14 +140,21 @@ fn open_metadata(
     Ok((store, remains))
 }
 
+/// The membership that a recovery imposes.
+struct ForcedMembers<'a> {
+    voters: &'a Members,
+    learners: &'a Members,
+}
+
 /// Appends the command, if there is one, and then the membership.
 fn force(
     store: &LogStore,
     replica: ReplicaId,
     leader: ReplicaId,
-    (voters, learners): (&Members, &Members),
+    members: ForcedMembers<'_>,
     command: Option<(&MetadataCommand, i64)>,
 ) -> Result<(), ReplicaOpenError> {
+    let ForcedMembers { voters, learners } = members;
     let refused = |reason: String| ReplicaOpenError::Inconsistent { replica, reason };
     let last = store.last_log_id();
     let voted = store.log().vote().map_or(0, |vote| vote.term);

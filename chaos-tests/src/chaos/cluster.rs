@@ -201,13 +201,8 @@ impl ChaosCluster {
             return Err(format!("the limit of {NODES_MAX} nodes has been reached"));
         }
         let directory = self.directory.join(format!("node-{number}"));
-        let mut node = Node::on_links(
-            self.shape.kind,
-            &directory,
-            (endpoint.client, endpoint.peer),
-            way_in,
-            (number, &self.links),
-        );
+        let mut node =
+            Node::on_links(self.shape.kind, &directory, (endpoint.client, endpoint.peer), way_in, number, &self.links);
         node.peer_advertise = Some(endpoint.peer_address());
         node.settings.clone_from(&self.shape.settings);
         match (endpoint.way, &mut self.router) {

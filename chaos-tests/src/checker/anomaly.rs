@@ -323,9 +323,10 @@ impl Findings {
     pub(super) fn add(
         &mut self,
         kind: AnomalyKind,
-        (partition, offset): (PartitionKey, impl Into<Option<u64>>),
+        place: (PartitionKey, impl Into<Option<u64>>),
         detail: impl FnOnce() -> String,
     ) {
+        let (partition, offset) = place;
         let found = self.0.entry(kind).or_default();
         found.count += 1;
         if found.examples.len() < EXAMPLES_MAX {

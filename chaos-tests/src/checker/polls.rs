@@ -23,7 +23,10 @@ pub(super) fn judge(view: &View<'_>, findings: &mut Findings) {
         let mut has_sought = false;
         for operation in operations {
             match &operation.call {
-                Call::Seek { offset } => (next, has_sought) = (Some(*offset), true),
+                Call::Seek { offset } => {
+                    next = Some(*offset);
+                    has_sought = true;
+                }
                 Call::Assigned { .. } => next = None,
                 Call::Poll { outcome: Outcome::Ok(reads) } => {
                     // A seek to a deleted record continues at the first record that is left.
@@ -33,14 +36,14 @@ pub(super) fn judge(view: &View<'_>, findings: &mut Findings) {
                     }
                     for (offset, _) in reads {
                         if let Some(next) = next {
-                            step(view, findings, &known, *consumer, (next, *offset));
+                            step(view, findings, &known, *consumer, Step { next, offset: *offset });
                         }
                         next = Some(offset.saturating_add(1));
                     }
                 }
                 // The client noticed the gap and kept its position.
                 Call::BrokenPoll { expected, found } if found < expected => {
-                    step(view, findings, &known, *consumer, (*expected, *found));
+                    step(view, findings, &known, *consumer, Step { next: *expected, offset: *found });
                 }
                 Call::BrokenPoll { expected, found } => {
                     findings.add_of(*consumer, AnomalyKind::PollSkip, (view.partition, *found), || {
@@ -53,7 +56,16 @@ pub(super) fn judge(view: &View<'_>, findings: &mut Findings) {
     }
 }
 
-fn step(view: &View<'_>, findings: &mut Findings, known: &BTreeSet<u64>, consumer: u32, (next, offset): (u64, u64)) {
+/// A record that a consumer has received.
+struct Step {
+    /// The offset that it expected.
+    next: u64,
+    /// The offset of the record.
+    offset: u64,
+}
+
+fn step(view: &View<'_>, findings: &mut Findings, known: &BTreeSet<u64>, consumer: u32, step: Step) {
+    let Step { next, offset } = step;
     if offset < next {
         findings.add_of(consumer, AnomalyKind::NonmonotonicPoll, (view.partition, offset), || {
             format!("consumer {consumer} expected offset {next} but received {offset}")

@@ -111,7 +111,8 @@ impl Cluster {
                 &place,
                 (*ports.0, *ports.1),
                 WayIn::Seeds(seeds.join(",")),
-                (number.into(), &links),
+                number.into(),
+                &links,
             );
             node.settings = settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
             node
@@ -146,7 +147,7 @@ impl Cluster {
         let like = &self.nodes[0];
         let place = self.directory.path().join((self.nodes.len() + 1).to_string());
         let mut node =
-            Node::on_links(like.kind, &place, (ports[0], ports[1]), way_in, (self.nodes.len() as u64 + 1, &self.links));
+            Node::on_links(like.kind, &place, (ports[0], ports[1]), way_in, self.nodes.len() as u64 + 1, &self.links);
         node.settings.clone_from(&like.settings);
         node.start();
         self.nodes.push(node);

@@ -110,7 +110,7 @@ impl Machines {
 
     fn empty_node(&self, number: u64, rack: &str, directory: &str, ports: (u16, u16)) -> Node {
         let mut node =
-            Node::on_links(NodeKind::Simulated, Path::new(directory), ports, WayIn::Standby, (number, &self.links));
+            Node::on_links(NodeKind::Simulated, Path::new(directory), ports, WayIn::Standby, number, &self.links);
         let settings = [
             ("QUORATE_RACK", rack.to_owned()),
             ("QUORATE_HEALING__REBUILD_AFTER", format!("{REBUILD_AFTER_SECONDS}s")),

@@ -42,7 +42,7 @@ pub(crate) fn start(
     if cluster.context.is_some() {
         dir.hide(number)?;
     }
-    let mut child = spawn(program, dir, (cluster, node), [bootstrap_args, &nodes.join(",")], share)
+    let mut child = spawn(program, dir, cluster, node, [bootstrap_args, &nodes.join(",")], share)
         .map_err(|error| Failure::message(format!("cannot start node {number} with {}, {error}", program.display())))?;
     let Some(process) = ProcessIdentity::of(child.id()) else {
         let _ = child.wait();
@@ -89,7 +89,8 @@ fn share_of_cores(nodes: usize) -> usize {
 fn spawn(
     program: &Path,
     dir: &LocalDir,
-    (cluster, node): (&LocalCluster, &LocalNode),
+    cluster: &LocalCluster,
+    node: &LocalNode,
     bootstrap_args: [&str; 2],
     threads: usize,
 ) -> std::io::Result<Child> {

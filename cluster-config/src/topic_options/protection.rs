@@ -5,6 +5,14 @@ use std::time::Duration;
 use super::{PROTECTED, RETENTION_BYTES, RETENTION_MS, TopicOptions};
 use crate::{TopicConfig, TopicName, limits};
 
+/// The limits up to which a topic keeps records. One that does not apply has the maximum of its type.
+struct Kept {
+    time: Duration,
+    bytes: u64,
+    min_lag: Duration,
+    delete_retention: Duration,
+}
+
 impl TopicOptions {
     /// Returns true if `protected` is set.
     #[must_use]
@@ -32,14 +40,16 @@ impl TopicOptions {
         let limits = |options: &Self, config: &TopicConfig| {
             let time = config.retention_time.filter(|_| options.has_retention()).unwrap_or(Duration::MAX);
             let bytes = config.retention_bytes.filter(|_| options.has_retention()).unwrap_or(u64::MAX);
-            let ages =
-                options.compaction().map_or([Duration::MAX; 2], |policy| [policy.min_lag, policy.delete_retention]);
-            (time, bytes, ages)
+            let policy = options.compaction();
+            let min_lag = policy.as_ref().map_or(Duration::MAX, |policy| policy.min_lag);
+            let delete_retention = policy.as_ref().map_or(Duration::MAX, |policy| policy.delete_retention);
+            Kept { time, bytes, min_lag, delete_retention }
         };
         let now = limits(self, config);
-        let before = limits(before.0, before.1);
-        let is_shorter = now.0 < before.0 || now.1 < before.1;
-        let compacts_more = now.2[0] < before.2[0] || now.2[1] < before.2[1];
+        let (options_before, config_before) = before;
+        let before = limits(options_before, config_before);
+        let is_shorter = now.time < before.time || now.bytes < before.bytes;
+        let compacts_more = now.min_lag < before.min_lag || now.delete_retention < before.delete_retention;
         is_shorter.then_some("shorten its retention").or(compacts_more.then_some("compact more of its records"))
     }
 

@@ -44,7 +44,8 @@ pub(super) fn take<T: PartialSchema>(given: &mut Fields<T>) -> Result<TopicOptio
 /// Adds the contradictions in the settings of a request to the warning of its response.
 pub(super) fn warn<T: PartialSchema>(
     warning: &mut Option<String>,
-    (topic, options): (&TopicInfo, &TopicOptions),
+    topic: &TopicInfo,
+    options: &TopicOptions,
     given: &Fields<T>,
     changes: &TopicOptionChanges,
 ) {

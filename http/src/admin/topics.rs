@@ -112,7 +112,7 @@ pub(super) async fn put(
     let view = |topic: &TopicInfo, options: &TopicOptions| {
         let mut view = CreatedView::with_options(topic, options);
         view.warning.take_if(|_| has("retention_bytes"));
-        options::warn(&mut view.warning, (topic, options), &given, &changes);
+        options::warn(&mut view.warning, topic, options, &given, &changes);
         Line(view)
     };
     let found = async |topic: TopicInfo| {
@@ -180,7 +180,7 @@ pub(super) async fn patch(
     let done = has_all_replicas(&caller.client, &topic).await;
     let options = caller.client.topic_options(&topic).await?;
     let mut view = AlteredView::with_options(&topic, &options, done);
-    options::warn(&mut view.warning, (&topic, &options), &given, &changes);
+    options::warn(&mut view.warning, &topic, &options, &given, &changes);
     Ok(Line(view))
 }
 

@@ -133,8 +133,9 @@ fn figures(info: &ClusterInfo, topics: &[&TopicInfo]) -> Markup {
         0 => "partitions".to_owned(),
         own => format!("partitions, plus {} internal", number(own)),
     };
+    let held = topics.iter().copied().map(super::topics::held);
     let (records, bytes) =
-        topics.iter().copied().map(super::topics::held).fold((0, 0), |all, of| (all.0 + of.0, all.1 + of.1));
+        held.fold((0, 0), |(all_records, all_bytes), (records, bytes)| (all_records + records, all_bytes + bytes));
     html! {
         dl.figures {
             @for (name, figure) in [

@@ -131,7 +131,10 @@ impl Rates {
     /// Returns the rates of one topic, which are zero while it was not among the busiest.
     pub(super) fn of_one(&self, topic: TopicId) -> Vec<Option<Rate>> {
         self.values(|sample| match sample.busiest.binary_search_by_key(&topic, |(topic, _)| *topic) {
-            Ok(at) => sample.busiest[at].1,
+            Ok(at) => {
+                let (_, rate) = sample.busiest[at];
+                rate
+            }
             Err(_) => Rate::default(),
         })
     }

@@ -22,8 +22,9 @@ use crate::{
 const DECODED_RECORD_BYTES_MAX: usize = 64 << 20;
 /// Uncompressed batches of at most this size are decoded on the async thread.
 const INLINE_BYTES_MAX: usize = 256 << 10;
-/// The position and the mask of the codec in the header of a batch.
-const CODEC: (usize, u8) = (22, 0b111);
+/// The position of the byte with the codec in the header of a batch.
+const CODEC_AT: usize = 22;
+const CODEC_MASK: u8 = 0b111;
 
 /// A receiver of decoded records.
 pub(crate) trait Sink: Send + 'static {
@@ -123,7 +124,7 @@ pub(super) async fn decode<S: Sink>(
     from: u64,
     mut sink: S,
 ) -> Result<Decoded<S>, Problem> {
-    let is_plain = |batch: Bytes| batch.get(CODEC.0).is_some_and(|attributes| attributes & CODEC.1 == 0);
+    let is_plain = |batch: Bytes| batch.get(CODEC_AT).is_some_and(|attributes| attributes & CODEC_MASK == 0);
     let is_light =
         !sink.is_slow() && batches.len() <= INLINE_BYTES_MAX && split_batches(batches.clone()).flatten().all(is_plain);
     let mut memory = Memory { claim, fetched: batches.len(), decoding: 0, record: 0, kept: 0, denied: None };
@@ -238,7 +239,10 @@ impl Fetch<'_> {
                     return Err(FetchError::Unreadable(Box::new(Unreadable::new(&topic.name, id, found))));
                 }
                 // The denied total exceeds the claim, so each attempt gets further.
-                Decoded { count: 0, denied: Some(needed), sink: empty, .. } => (sink, expected) = (empty, needed),
+                Decoded { count: 0, denied: Some(needed), sink: empty, .. } => {
+                    sink = empty;
+                    expected = needed;
+                }
                 decoded => return Ok(Fetched { decoded, bytes, next_offset, end_offset }),
             }
         }

@@ -161,7 +161,7 @@ pub(super) async fn respond(
                  Quorate-Next as ?from="
             )));
         }
-        return search::respond(&shared, &caller, &info, key.as_ref(), (&parts.uri, &query)).await;
+        return search::respond(&shared, &caller, &info, key.as_ref(), &parts.uri, &query).await;
     }
     let only = key.as_ref().map(|key| partition_of_key(key, info.config.partitions)).or(options.partition);
     let partitions = position::partitions(&info, only)?;

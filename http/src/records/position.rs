@@ -113,7 +113,7 @@ pub(crate) async fn resolve(
     let timeline = client.timeline(topic).await?;
     let mut cursor = match position {
         Position::Offset(offset) => partitions.iter().map(|partition| (*partition, offset)).collect(),
-        Position::After(cursor) => resume(client, (topic, &timeline), partitions, cursor).await?,
+        Position::After(cursor) => resume(client, topic, &timeline, partitions, cursor).await?,
         Position::Newest(count) => newest::find(budget, client, topic, partitions, count, isolation).await?,
         Position::First => offsets(client, topic, partitions, OffsetQuery::First).await?,
         Position::Last => ends(client, topic, partitions, isolation).await?,
@@ -169,7 +169,8 @@ async fn offsets_by(
 /// Resumes from a cursor. Partitions that it does not include were added later and are read from the start.
 async fn resume(
     client: &Client,
-    (topic, timeline): (&TopicInfo, &Timeline),
+    topic: &TopicInfo,
+    timeline: &Timeline,
     partitions: &[PartitionIndex],
     cursor: Cursor,
 ) -> Result<Cursor, Problem> {

@@ -71,7 +71,8 @@ pub(super) async fn scan(
     shared: &Shared,
     mut fetch: Fetch<'_>,
     selection: Selection,
-    (next, ends): (&mut Cursor, &Cursor),
+    next: &mut Cursor,
+    ends: &Cursor,
     rows_max: usize,
 ) -> Result<Result<Matches, Gap>, Problem> {
     let mut page = Matches { fields: selection.fields.clone(), ..Matches::default() };
@@ -87,7 +88,7 @@ pub(super) async fn scan(
                 return Ok(Ok(page));
             }
             let selection = selection.clone();
-            let limits = (rows_max - page.rows, PAGE_BYTES_MAX - page.bytes, deadline);
+            let limits = Limits { count_max: rows_max - page.rows, bytes_max: PAGE_BYTES_MAX - page.bytes, deadline };
             let rows = Rows {
                 selection,
                 partition,
@@ -153,14 +154,21 @@ pub(super) async fn scan(
     Ok(Ok(page))
 }
 
+/// The number of rows, their size and the time at which a sink is full.
+#[derive(Clone, Copy, Debug)]
+struct Limits {
+    count_max: usize,
+    bytes_max: usize,
+    deadline: Instant,
+}
+
 /// A sink for the matches of one read.
 struct Rows {
     selection: Arc<Selection>,
     partition: PartitionIndex,
     /// The offsets that are still to be scanned.
     offsets: std::ops::Range<u64>,
-    /// The number of rows, their size and the time at which it is full.
-    limits: (usize, usize, Instant),
+    limits: Limits,
     text: Vec<u8>,
     count: usize,
     scanned: u64,
@@ -207,12 +215,12 @@ impl Sink for Rows {
         self.offsets.start = offset + 1;
         self.scanned += 1;
         self.not_json += u64::from(found == Match::NotJson || found == Match::Yes && layout.lacks_json(&record));
-        let (count_max, bytes_max, deadline) = self.limits;
+        let Limits { count_max, bytes_max, deadline } = self.limits;
         // After a slow read, the page would otherwise advance by one record.
         if self.scanned == 1 {
-            self.limits.2 = deadline.max(Instant::now() + SCAN_TIME / 4);
+            self.limits.deadline = deadline.max(Instant::now() + SCAN_TIME / 4);
         }
-        if self.count >= count_max || self.text.len() >= bytes_max || Instant::now() >= self.limits.2 {
+        if self.count >= count_max || self.text.len() >= bytes_max || Instant::now() >= self.limits.deadline {
             Added::Last
         } else {
             Added::More

@@ -67,14 +67,22 @@ struct SearchPage {
     cursor: Cursor,
 }
 
+/// The form in which a search writes its matches.
+struct Output {
+    layout: RecordLayout,
+    format: Format,
+}
+
 async fn search(
     shared: &Shared,
     caller: &Caller,
     topic: &TopicInfo,
     key: Option<&Bytes>,
-    (uri, query): (&Uri, &Query),
-    (layout, format): (RecordLayout, Format),
+    uri: &Uri,
+    query: &Query,
+    output: Output,
 ) -> Result<SearchPage, Problem> {
+    let Output { layout, format } = output;
     let client = &caller.client;
     let ReadOptions { partition, from, limit, isolation, .. } =
         ReadOptions::read(query, &HeaderMap::new(), key.is_some())?;
@@ -134,7 +142,7 @@ async fn search(
     let fetch =
         Fetch { budget, client, topic, partition: 0, from: 0, isolation, key, bytes: READ_BYTES, timeout: None };
     let selection = Selection { topic: topic.name.to_string(), filter, layout, format, fields };
-    let matches = scan(shared, fetch, selection, (&mut next, &ends), limit.unwrap_or(RECORDS_MAX)).await?;
+    let matches = scan(shared, fetch, selection, &mut next, &ends, limit.unwrap_or(RECORDS_MAX)).await?;
     let matches = matches.map_err(|gap| gap.problem(next.clone(), |cursor| url(cursor, &found_before)))?;
     let left_in = |index: &u32| ends.get(*index)?.checked_sub(next.get(*index)?).filter(|left| *left > 0);
     let left = partitions.iter().filter_map(left_in).sum();
@@ -184,7 +192,8 @@ pub(super) async fn respond(
     caller: &Caller,
     topic: &TopicInfo,
     key: Option<&Bytes>,
-    (uri, query): (&Uri, &Query),
+    uri: &Uri,
+    query: &Query,
 ) -> Result<Response, Problem> {
     let has_json_values = query.flag("json_values")?;
     let layout = RecordLayout::new(query.text("fields")?, has_json_values).map_err(Problem::malformed)?;
@@ -205,7 +214,7 @@ pub(super) async fn respond(
         None => (Tags::default(), None),
     };
     let SearchPage { matches, left, next_url, cursor } =
-        search(shared, caller, topic, key, (uri, query), (layout, format)).await?;
+        search(shared, caller, topic, key, uri, query, Output { layout, format }).await?;
     let reached = key.and_then(|key| cursor.get(partition_of_key(key, topic.config.partitions)));
     let tag = keys::entity_tag(last_offset.filter(|last| Some(*last) < reached));
     let missing = Vec::from_iter(matches.fields.missing().map(|name| utf8_percent_encode(name, IN_LIST).to_string()));

@@ -80,7 +80,10 @@ impl Rules {
             match rule.fault {
                 Fault::Slow { min, max } => strike.delay += between(min, max, random),
                 _ if strike.fault.is_some() => continue,
-                fault => (strike.fault, strike.random) = (Some(fault), random),
+                fault => {
+                    strike.fault = Some(fault);
+                    strike.random = random;
+                }
             }
             rule.struck += 1;
         }

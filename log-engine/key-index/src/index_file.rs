@@ -204,7 +204,11 @@ impl<'a> FileReader<'a> {
                         positions.start = middle + 1;
                         hashes.start = row.hash[0].into();
                     }
-                    row => (block.end, positions.end, hashes.end) = (middle, middle, u64::from(row.hash[0]) + 1),
+                    row => {
+                        block.end = middle;
+                        positions.end = middle;
+                        hashes.end = u64::from(row.hash[0]) + 1;
+                    }
                 }
             }
         }

@@ -87,8 +87,8 @@ pub fn inspect(
         Err(error) => Some(NextOpen::Refused(error.to_string())),
     };
     let leftover = listing.leftover(directory, &on_chain);
-    let (file_count, bytes) = side_files::total(vfs, directory, &listing);
-    Ok(totals.report(directory, &chain, segments, leftover, (file_count, bytes), next_open))
+    let files = side_files::total(vfs, directory, &listing);
+    Ok(totals.report(directory, &chain, segments, leftover, files, next_open))
 }
 
 /// Values that change with every write to a log: its segments, and where the newest two end (the last one may be
@@ -111,7 +111,8 @@ fn has_grown(vfs: &dyn Vfs, segment: &SegmentInspection) -> bool {
     let mut head = [0; BATCH_FRAME_SIZE_MIN];
     let read =
         vfs.open_read_only(&segment.path).and_then(|file| read_at_least(&*file, &mut head, span.end_position, 0));
-    read.is_ok() && FrameHeader::decode(&head, header.encode().1, u64::MAX).is_ok()
+    let (_, salt) = header.encode();
+    read.is_ok() && FrameHeader::decode(&head, salt, u64::MAX).is_ok()
 }
 
 /// The path of a segment.

@@ -127,8 +127,10 @@ impl Inspector<'_> {
         }
         self.totals.frames.add(&segment.frames);
         let end = segment.span.map(|span| (span.end_index, span.end_offset));
-        (self.totals.next_index, self.totals.end_offset) =
-            next.or(end).unwrap_or((self.totals.next_index, self.totals.end_offset));
+        if let Some((index, offset)) = next.or(end) {
+            self.totals.next_index = index;
+            self.totals.end_offset = offset;
+        }
         Ok(Some(segment))
     }
 

@@ -59,8 +59,14 @@ pub(super) fn checkpoint(
     }
 }
 
-/// The number of files and their total size in bytes.
-pub(super) fn total(vfs: &dyn Vfs, directory: &Path, listing: &Listing) -> (u64, u64) {
+/// The number of files and their total size.
+pub(super) struct FileTotals {
+    pub(super) count: u64,
+    pub(super) bytes: u64,
+}
+
+/// Counts the files of a log.
+pub(super) fn total(vfs: &dyn Vfs, directory: &Path, listing: &Listing) -> FileTotals {
     let kinds = [
         (FileKind::Segment, &listing.segments),
         (FileKind::Index, &listing.indexes),
@@ -70,5 +76,6 @@ pub(super) fn total(vfs: &dyn Vfs, directory: &Path, listing: &Listing) -> (u64,
         kinds.into_iter().flat_map(|(kind, numbers)| numbers.iter().map(move |number| kind.path(directory, *number)));
     let size = |path: PathBuf| vfs.open_read_only(&path).and_then(|file| file.size()).unwrap_or(0);
     let sizes = named.chain(listing.unfinished.iter().cloned()).map(size);
-    sizes.fold((0, 0), |(count, bytes), size| (count + 1, bytes + size))
+    let none = FileTotals { count: 0, bytes: 0 };
+    sizes.fold(none, |sum, size| FileTotals { count: sum.count + 1, bytes: sum.bytes + size })
 }

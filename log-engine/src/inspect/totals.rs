@@ -6,6 +6,7 @@ use super::{
     chain::Chain,
     report::{Damage, FrameCounts, Inspection, NextOpen, SegmentInspection, SegmentState, Tail},
     segment_path,
+    side_files::FileTotals,
 };
 use crate::{
     FrameHeader, LogOptions, LogStart, TermStart, Vfs, Vote,
@@ -128,7 +129,7 @@ impl Totals {
         chain: &Chain,
         segments: Vec<SegmentInspection>,
         leftover: Vec<PathBuf>,
-        (file_count, bytes): (u64, u64),
+        files: FileTotals,
         next_open: Option<NextOpen>,
     ) -> Inspection {
         Inspection {
@@ -141,8 +142,8 @@ impl Totals {
             end_offset: self.end_offset,
             terms: self.terms,
             durable_through: self.durable_through,
-            file_count,
-            bytes,
+            file_count: files.count,
+            bytes: files.bytes,
             frames: self.frames,
             segments,
             leftover,

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     FrameKind, LogStart, ReadError, SegmentExtent, VfsFile, Vote,
-    read::{Found, Walk},
+    read::{Found, Walk, WalkSource},
     recover::{nonzero_end, torn_bytes, was_durable},
 };
 
@@ -60,10 +60,11 @@ impl Inspector<'_> {
         let size = segment.file_bytes;
         let path = segment.path.clone();
         let limit = if let Ending::Sealed { .. } = ending { extent.end.min(size) } else { size };
-        let end_index = if let Ending::Sealed { index, .. } = ending { index } else { u64::MAX };
+        let end_index = if let Ending::Sealed { index, .. } = ending { index } else { Walk::NO_END };
         let bounded = SegmentExtent { end: limit, ..*extent };
         let verify = self.options.verify || ending == Ending::Open;
-        let mut walk = Walk::new((file, &path), &bounded, None, u64::MAX, u64::MAX, CHUNK);
+        let source = WalkSource { file, path: &path, extent: &bounded };
+        let mut walk = Walk::new(source, None, Walk::NO_END, u64::MAX, CHUNK);
         let mut looks = 0;
         let mut sound = true;
         let mut end = None;
@@ -129,7 +130,7 @@ impl Inspector<'_> {
                 walk.index
             } else {
                 end = Some(position);
-                if end_index == u64::MAX { index } else { end_index.max(index) }
+                if end_index == Walk::NO_END { index } else { end_index.max(index) }
             };
             self.damaged(&path, position, index..lost_to, &reason);
             if end.is_some() {
@@ -144,7 +145,7 @@ impl Inspector<'_> {
         }
         segment.span = Some(SegmentSpan {
             base_index: extent.base_index,
-            end_index: if end_index == u64::MAX { walk.index } else { end_index },
+            end_index: if end_index == Walk::NO_END { walk.index } else { end_index },
             base_offset: extent.base_offset,
             end_offset: if let Ending::Sealed { offset, .. } = ending { offset } else { walk.offset },
             base_time_ms: extent.base_time_ms,

@@ -57,7 +57,7 @@ pub fn recover_journal(options: &JournalOptions) -> io::Result<JournalRecovery> 
     }
     let logs = Vec::from_iter(logs);
     let ReplayOutcome { recovery, refused } = replay(vfs, root, &logs)?;
-    let refused: Vec<_> = refused.into_iter().map(|at| (&*logs[at].0, &*logs[at].1)).collect();
+    let refused: Vec<_> = refused.into_iter().map(|at| &logs[at]).map(|(log, writes)| (&**log, &**writes)).collect();
     unreplayed::keep(vfs, directory, &refused)?;
     if current.files > 0 {
         write_current(vfs, directory, Current { files: 0, ..current })?;

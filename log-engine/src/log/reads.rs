@@ -2,7 +2,7 @@
 
 use crate::{
     ColdRead, Frame, FrameError, Log, LogStart, ReadError, SEGMENT_HEADER_SIZE,
-    read::{FrameEnd, Stretch, Walk, point_is_before},
+    read::{FrameEnd, Stretch, Walk, WalkSource, point_is_before},
     state::{Segment, State},
 };
 
@@ -138,7 +138,8 @@ impl Log {
         };
         let (handle, point) = read.open(&stretch, true)?;
         let max = self.shared.payload_bytes_max;
-        let mut walk = Walk::new((&*handle, &file.path), extent, point, from, max, LOOKUP_CHUNK);
+        let source = WalkSource { file: &*handle, path: &file.path, extent };
+        let mut walk = Walk::new(source, point, from, max, LOOKUP_CHUNK);
         while let Some(found) = walk.find()? {
             walk.skip(&found);
             end.position = walk.position;

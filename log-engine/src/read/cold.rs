@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Found, Walk};
+use super::{Found, Walk, WalkSource};
 use crate::{
     Frame, IndexPoint, LogStart, ReadError, ReadStart, SegmentExtent, scrub, segment_file::SegmentFile, shared::Shared,
     vfs::VfsFile,
@@ -77,8 +77,8 @@ impl ColdRead {
         let (handle, point) = self.open(stretch, first)?;
         let chunk = (self.bytes_max as u64).clamp(CHUNK_MIN, CHUNK_MAX);
         let max = self.log.payload_bytes_max;
-        let mut walk =
-            Walk::new((&*handle, &file.path), extent, point, self.end_index, max, chunk).needed_from(self.log_start);
+        let source = WalkSource { file: &*handle, path: &file.path, extent };
+        let mut walk = Walk::new(source, point, self.end_index, max, chunk).needed_from(self.log_start);
         let taken = frames.len();
         let more = self.take_wanted(&mut walk, frames, bytes);
         // Copy small payloads, or they would keep the whole read buffers in memory.

@@ -17,4 +17,4 @@ pub(crate) use tail::{FrameEnd, Tail};
 pub(crate) use tail_cache::{CachedLog, TailCache};
 pub(crate) use time_lookup::Part;
 pub use time_lookup::{RecordTime, TimeLookup, TimeLookupStep, TimedRecord};
-pub(crate) use walk::{Found, Walk};
+pub(crate) use walk::{Found, Walk, WalkSource};

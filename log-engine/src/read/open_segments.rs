@@ -9,7 +9,7 @@ use std::{
 use lru::LruCache;
 use parking_lot::Mutex;
 
-use super::Walk;
+use super::{Walk, WalkSource};
 use crate::{
     IndexFile, IndexPoint, LogStart, ReadError, SEGMENT_HEADER_SIZE, SegmentExtent, SegmentHeader, Shortage,
     SparseIndex, VfsFile,
@@ -165,9 +165,9 @@ impl OpenSegment {
         log_start: LogStart,
     ) -> Result<(SparseIndex, bool), ReadError> {
         let mut index = SparseIndex::default();
-        let source = (&*self.handle, &*file.path);
+        let source = WalkSource { file: &*self.handle, path: &file.path, extent };
         let mut walk =
-            Walk::new(source, extent, None, u64::MAX, log.payload_bytes_max, INDEXING_CHUNK).needed_from(log_start);
+            Walk::new(source, None, Walk::NO_END, log.payload_bytes_max, INDEXING_CHUNK).needed_from(log_start);
         loop {
             match walk.find() {
                 Ok(None) => return Ok((index, true)),

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use super::{
-    Found, Stretch, Walk, failed_read, open_segment_file,
+    Found, Stretch, Walk, WalkSource, failed_read, open_segment_file,
     record_times::{NO_TIME, RecordTimes, record_timestamps, stated},
 };
 use crate::{Frame, FrameError, IndexPoint, LogStart, ReadError, VfsFile, shared::Shared};
@@ -209,8 +209,8 @@ impl TimeLookup {
 
     fn walk<'a>(&self, part: &'a Part, handle: &'a dyn VfsFile, from: Option<IndexPoint>, end_index: u64) -> Walk<'a> {
         let Stretch { file, extent, .. } = &part.stretch;
-        let source = (handle, &*file.path);
-        Walk::new(source, extent, from, end_index, self.log.payload_bytes_max, CHUNK).needed_from(self.log_start)
+        let source = WalkSource { file: handle, path: &file.path, extent };
+        Walk::new(source, from, end_index, self.log.payload_bytes_max, CHUNK).needed_from(self.log_start)
     }
 
     /// Opens the segment without the cache: a lookup may scan many, and would evict those that readers use.

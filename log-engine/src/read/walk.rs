@@ -27,6 +27,13 @@ pub(crate) struct Found {
     pub(crate) time_ms: i64,
 }
 
+/// The segment that a [`Walk`] reads.
+pub(crate) struct WalkSource<'a> {
+    pub(crate) file: &'a dyn VfsFile,
+    pub(crate) path: &'a Path,
+    pub(crate) extent: &'a SegmentExtent,
+}
+
 /// Walks the entries of a segment and skips local frames, or walks all frames.
 pub(crate) struct Walk<'a> {
     file: &'a dyn VfsFile,
@@ -58,15 +65,18 @@ pub(crate) struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
+    /// The end index of a walk that only the end of the segment stops.
+    pub(crate) const NO_END: u64 = u64::MAX;
+
     /// A walk from `point`, or from the segment's beginning, up to `end_index`. Reads `chunk` bytes at a time.
     pub(crate) fn new(
-        (file, path): (&'a dyn VfsFile, &'a Path),
-        extent: &'a SegmentExtent,
+        source: WalkSource<'a>,
         point: Option<IndexPoint>,
         end_index: u64,
         payload_bytes_max: u64,
         chunk: u64,
     ) -> Self {
+        let WalkSource { file, path, extent } = source;
         let start = IndexPoint {
             index: extent.base_index,
             offset: extent.base_offset,

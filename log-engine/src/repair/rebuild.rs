@@ -7,9 +7,9 @@ use quorate_record::BatchHeader;
 
 use super::{RepairError, RepairReport, Target, damaged_file::DamagedFile, error::at, gap::Gap, sink::Sink};
 use crate::{
-    FRAME_HEADER_SIZE, Frame, FrameHeader, FrameKind, SEGMENT_HEADER_SIZE, SegmentHeader, VfsFile,
+    FRAME_HEADER_SIZE, Frame, FrameHeader, FrameKind, SEGMENT_HEADER_SIZE, SegmentHeader,
     format::{DurableMark, FrameContext, LOCAL_FRAME_SIZE, encode_local},
-    read::Walk,
+    read::{Walk, WalkSource},
     shared::Shared,
     vfs::read_exact_at,
 };
@@ -37,9 +37,9 @@ impl<'a> Rebuild<'a, '_> {
     pub(super) fn run(&mut self) -> Result<(), RepairError> {
         let Target { file, extent, .. } = self.target;
         self.head()?;
-        let source = (self.source as &dyn VfsFile, &*file.path);
+        let source = WalkSource { file: self.source, path: &file.path, extent };
         let mut walk =
-            Walk::new(source, extent, None, u64::MAX, self.log.payload_bytes_max, CHUNK).needed_from(self.target.first);
+            Walk::new(source, None, Walk::NO_END, self.log.payload_bytes_max, CHUNK).needed_from(self.target.first);
         while let Some(gap) = Gap::find(&mut walk, self.target)? {
             self.copy_to(gap.positions.start)?;
             self.report.bytes += gap.positions.end - gap.positions.start;
@@ -125,8 +125,8 @@ impl<'a> Rebuild<'a, '_> {
                 let context = self.context(gap, checksum, is_last);
                 let mut parts = Vec::new();
                 checksum = frame.encode_for_disk(context, &mut heads, &mut parts);
-                if let Some(kept) = &gap.kept
-                    && !is_as_kept(&parts, kept, context.salt)
+                if let Some((header, batch)) = &gap.kept
+                    && !is_as_kept(&parts, header, *batch, context.salt)
                 {
                     return Err(refused(frame.index, "its header differs from the intact local header"));
                 }
@@ -256,7 +256,7 @@ fn refused(index: u64, reason: &str) -> RepairError {
 }
 
 /// Returns true if a frame's new header is the same as its old one, which is still there.
-fn is_as_kept(parts: &[Bytes], (header, batch): &(FrameHeader, Option<BatchHeader>), salt: u32) -> bool {
+fn is_as_kept(parts: &[Bytes], header: &FrameHeader, batch: Option<BatchHeader>, salt: u32) -> bool {
     let Some(head) = parts.first() else { return false };
     let same_batch = || batch.is_none_or(|batch| BatchHeader::parse(&head[FRAME_HEADER_SIZE..]) == Ok(batch));
     FrameHeader::decode(head, salt, u64::MAX).is_ok_and(|found| found == *header) && same_batch()

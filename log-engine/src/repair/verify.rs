@@ -3,7 +3,7 @@
 use super::{RepairError, Target, error::unread};
 use crate::{
     IndexPoint, ReadError, SEGMENT_HEADER_SIZE, SegmentHeader, SparseIndex, VfsFile,
-    read::{Found, Walk},
+    read::{Found, Walk, WalkSource},
     shared::Shared,
     vfs::read_exact_at,
 };
@@ -24,8 +24,8 @@ pub(super) fn verify(log: &Shared, target: &Target, file: &dyn VfsFile) -> Resul
         Err(error) => return Err(unfit(error.to_string())),
     }
     let mut index = SparseIndex::default();
-    let mut walk =
-        Walk::new((file, path), &target.extent, None, u64::MAX, log.payload_bytes_max, CHUNK).needed_from(target.first);
+    let source = WalkSource { file, path, extent: &target.extent };
+    let mut walk = Walk::new(source, None, Walk::NO_END, log.payload_bytes_max, CHUNK).needed_from(target.first);
     while let Some(found) = walk.find_frame().map_err(|error| unread(path, error))? {
         match walk.payload(&found) {
             Err(ReadError::Damaged { .. }) if walk.index < target.first.index => {}

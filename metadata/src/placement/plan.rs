@@ -95,11 +95,27 @@ struct Spread {
     in_largest: std::cmp::Reverse<usize>,
 }
 
+/// The replicas that a node will host. Ordered by their number, and then by their size.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Carried {
+    replicas: u32,
+    bytes: u64,
+}
+
+/// The places of two partitions that exchange nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Swap {
+    /// Leaves the node with the most bytes.
+    there: usize,
+    /// Goes to that node.
+    back: usize,
+}
+
 struct Planner<'a> {
     nodes: BTreeMap<NodeId, &'a NodeLoad>,
     partitions: Vec<Partition<'a>>,
     /// By node: the replicas it will host, and their bytes.
-    carried: BTreeMap<NodeId, (u32, u64)>,
+    carried: BTreeMap<NodeId, Carried>,
     /// By node: the places of the partitions that it will host.
     hosted: BTreeMap<NodeId, BTreeSet<usize>>,
     changes: Vec<Change>,
@@ -116,10 +132,10 @@ struct Partition<'a> {
 impl<'a> Planner<'a> {
     fn new(partitions: &'a [Placed], nodes: &'a [NodeLoad]) -> Self {
         let nodes: BTreeMap<NodeId, &NodeLoad> = nodes.iter().map(|load| (load.node, load)).collect();
-        let mut carried: BTreeMap<NodeId, (u32, u64)> = nodes.keys().map(|node| (*node, (0, 0))).collect();
+        let mut carried: BTreeMap<NodeId, Carried> = nodes.keys().map(|node| (*node, Carried::default())).collect();
         for placed in partitions {
             for node in &placed.nodes {
-                let (replicas, bytes) = carried.entry(*node).or_default();
+                let Carried { replicas, bytes } = carried.entry(*node).or_default();
                 *replicas += 1;
                 *bytes = bytes.saturating_add(placed.bytes);
             }
@@ -165,7 +181,7 @@ impl<'a> Planner<'a> {
         self.nodes.get(&node).map_or(Domain::Node(node), |load| load.domain())
     }
 
-    fn carried(&self, node: NodeId) -> (u32, u64) {
+    fn carried(&self, node: NodeId) -> Carried {
         self.carried.get(&node).copied().unwrap_or_default()
     }
 
@@ -219,14 +235,14 @@ impl<'a> Planner<'a> {
         if let Some(node) = drop {
             partition.nodes.remove(&node);
             self.hosted.entry(node).or_default().remove(&at);
-            let (replicas, bytes) = self.carried.entry(node).or_default();
+            let Carried { replicas, bytes } = self.carried.entry(node).or_default();
             *replicas = replicas.saturating_sub(1);
             *bytes = bytes.saturating_sub(partition.bytes);
         }
         if let Some(node) = add {
             partition.nodes.insert(node);
             self.hosted.entry(node).or_default().insert(at);
-            let (replicas, bytes) = self.carried.entry(node).or_default();
+            let Carried { replicas, bytes } = self.carried.entry(node).or_default();
             *replicas += 1;
             *bytes = bytes.saturating_add(partition.bytes);
         }
@@ -323,9 +339,9 @@ impl<'a> Planner<'a> {
         let mut ranked: Vec<_> = self.carried.keys().filter(takes).map(|node| (self.carried(*node), *node)).collect();
         ranked.sort_unstable();
         // Try the fullest nodes first, and for each the emptiest nodes first.
-        for ((most, _), drop) in ranked.iter().rev() {
-            for ((least, _), add) in ranked.iter().filter(|(_, add)| takes_more(*add)) {
-                if *most < least + 2 {
+        for (most, drop) in ranked.iter().rev() {
+            for (least, add) in ranked.iter().filter(|(_, add)| takes_more(*add)) {
+                if most.replicas < least.replicas + 2 {
                     break;
                 }
                 if let Some(at) = self.movable(*drop, *add) {
@@ -342,17 +358,17 @@ impl<'a> Planner<'a> {
     /// swaps end. Two large partitions are not swapped for a small gain.
     fn even_bytes(&mut self, changes_max: usize) {
         while self.changes.len() + 1 < changes_max
-            && let Some((from, to, there, back)) = self.next_swap()
+            && let Some((from, to, Swap { there, back })) = self.next_swap()
         {
             self.change(there, Some(from), Some(to));
             self.change(back, Some(to), Some(from));
         }
     }
 
-    fn next_swap(&self) -> Option<(NodeId, NodeId, usize, usize)> {
+    fn next_swap(&self) -> Option<(NodeId, NodeId, Swap)> {
         let takes = |node: &&NodeId| self.takes_replicas(**node) && self.takes_more(**node) && self.answers(**node);
         let nodes: Vec<(u64, NodeId)> =
-            self.carried.keys().filter(takes).map(|node| (self.carried(*node).1, *node)).collect();
+            self.carried.keys().filter(takes).map(|node| (self.carried(*node).bytes, *node)).collect();
         let (most, from) = nodes.iter().max()?;
         let (least, to) = nodes.iter().filter(|(_, node)| self.usage_with(*node, 0) < USAGE_MAX_PERCENT).min()?;
         let average = nodes.iter().map(|(bytes, _)| bytes / nodes.len() as u64).sum::<u64>();
@@ -370,21 +386,20 @@ impl<'a> Planner<'a> {
         there.truncate(SWAPS_LOOKED_AT);
         back.truncate(SWAPS_LOOKED_AT);
         let gain_min = (BYTES_APART_MIN / 16).max(average / 100);
-        let pairs = there.iter().flat_map(|there| back.iter().map(|back| (*there, *back)));
-        let left = |(there, back): &(usize, usize)| {
-            let gained = self.partitions[*there].bytes.checked_sub(self.partitions[*back].bytes)?;
-            let is_worth_it = gained >= gain_min && self.bytes_of((*there, *back)) <= gained.saturating_mul(4);
+        let swaps = there.iter().flat_map(|there| back.iter().map(|back| Swap { there: *there, back: *back }));
+        let left = |swap: &Swap| {
+            let gained = self.partitions[swap.there].bytes.checked_sub(self.partitions[swap.back].bytes)?;
+            let is_worth_it = gained >= gain_min && self.bytes_of(*swap) <= gained.saturating_mul(4);
             (is_worth_it && gained <= apart / 4 * 3).then(|| apart.abs_diff(gained.saturating_mul(2)))
         };
         // Of the swaps with about the same gain, take the one that moves the fewest bytes.
-        let best =
-            pairs.filter_map(|pair| Some((left(&pair)? / (BYTES_APART_MIN / 4), self.bytes_of(pair), pair))).min()?;
-        let (there, back) = best.2;
-        Some((*from, *to, there, back))
+        let (_, _, best) =
+            swaps.filter_map(|swap| Some((left(&swap)? / (BYTES_APART_MIN / 4), self.bytes_of(swap), swap))).min()?;
+        Some((*from, *to, best))
     }
 
-    fn bytes_of(&self, (there, back): (usize, usize)) -> u64 {
-        self.partitions[there].bytes.saturating_add(self.partitions[back].bytes)
+    fn bytes_of(&self, swap: Swap) -> u64 {
+        self.partitions[swap.there].bytes.saturating_add(self.partitions[swap.back].bytes)
     }
 
     /// Returns true if a replica may go from one node to another: its partition is not pinned, and spans no fewer
@@ -407,8 +422,8 @@ impl<'a> Planner<'a> {
     /// The best partition to move from one node to another: it must not span fewer domains afterwards, and it should
     /// bring the bytes of the two nodes as close as possible.
     fn movable(&self, drop: NodeId, add: NodeId) -> Option<usize> {
-        let from = self.carried(drop).1;
-        let to = self.carried(add).1;
+        let from = self.carried(drop).bytes;
+        let to = self.carried(add).bytes;
         let difference = |at: &usize| {
             let bytes = self.partitions[*at].bytes;
             (from.saturating_sub(bytes)).abs_diff(to.saturating_add(bytes))

@@ -77,7 +77,7 @@ async fn operate(
     deadline: Instant,
 ) -> Result<Reply, TransactionError> {
     let decided =
-        session.broker.transactions.operate(session.joined()?, (id, operation), Some(arrival(session)), deadline);
+        session.broker.transactions.operate(session.joined()?, id, operation, Some(arrival(session)), deadline);
     decided.await?.map_err(TransactionError::Refused)
 }
 

@@ -68,17 +68,30 @@ pub struct Cluster {
     pub(crate) report_progress: fn(Arguments<'_>),
 }
 
+/// The parts from which a starting node creates its [`Cluster`].
+pub struct ClusterParts {
+    /// The node's settings.
+    pub config: NodeConfig,
+    /// The state of self-healing.
+    pub healing: Arc<Healing>,
+    /// The node's key-value store.
+    pub store: Arc<dyn KvStore>,
+    /// Connects to other nodes.
+    pub net: Dialer,
+    /// The build that the node runs.
+    pub build: Build,
+    /// `None` if the node has not formed or joined a cluster yet.
+    pub identity: Option<Identity>,
+    /// The node's TLS certificates.
+    pub certificates: Certificates,
+    /// Reports the progress of the start.
+    pub report_progress: fn(Arguments<'_>),
+}
+
 impl Cluster {
-    /// Creates the state of a starting node. `identity` is `None` if it has not formed or joined a cluster yet.
-    pub fn new(
-        (config, healing): (NodeConfig, Arc<Healing>),
-        store: Arc<dyn KvStore>,
-        net: Dialer,
-        build: Build,
-        identity: Option<Identity>,
-        certificates: Certificates,
-        report_progress: fn(Arguments<'_>),
-    ) -> Arc<Self> {
+    /// Creates the state of a starting node.
+    pub fn new(parts: ClusterParts) -> Arc<Self> {
+        let ClusterParts { config, healing, store, net, build, identity, certificates, report_progress } = parts;
         let cell = OnceLock::new();
         let directory = Arc::new(Directory::default());
         if let Some(identity) = identity {

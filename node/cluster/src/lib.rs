@@ -82,7 +82,7 @@ pub use bootstrap::{
     joining::{InviteError, invite},
 };
 pub use build::Build;
-pub use cluster::Cluster;
+pub use cluster::{Cluster, ClusterParts};
 pub use erasure::Unerased;
 pub use health::fitness::{Healing, HealingCounters};
 pub use health::{cluster_view::ClusterView, node_status::ReplicaStatuses, startup::Startup};

@@ -62,18 +62,25 @@ pub enum PendingRefusal {
     KafkaGroup(KafkaRefusal),
 }
 
+/// A group and the number of a transaction. Ordered by group first, so that the keys of a group are adjacent.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct PendingKey {
+    group: Name,
+    number: u64,
+}
+
 /// The pending offsets of all groups of a coordinator, by group and transaction number.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Pending {
-    offsets: BTreeMap<(Name, u64), PendingOffsets>,
-    changed: BTreeSet<(Name, u64)>,
+    offsets: BTreeMap<PendingKey, PendingOffsets>,
+    changed: BTreeSet<PendingKey>,
 }
 
 impl Pending {
-    fn of(&self, group: &Name) -> impl Iterator<Item = (&(Name, u64), &PendingOffsets)> {
+    fn of(&self, group: &Name) -> impl Iterator<Item = (&PendingKey, &PendingOffsets)> {
         // Most coordinators have none, and this is asked for each commit.
-        let range =
-            (!self.offsets.is_empty()).then(|| self.offsets.range((group.clone(), 0)..=(group.clone(), u64::MAX)));
+        let key = |number| PendingKey { group: group.clone(), number };
+        let range = (!self.offsets.is_empty()).then(|| self.offsets.range(key(0)..=key(u64::MAX)));
         range.into_iter().flatten()
     }
 
@@ -120,15 +127,15 @@ impl Pending {
 
     pub(crate) fn load(&mut self, group: Name, number: u64, pending: PendingOffsets) {
         match pending.offsets.is_empty() {
-            true => self.offsets.remove(&(group, number)),
-            false => self.offsets.insert((group, number), pending),
+            true => self.offsets.remove(&PendingKey { group, number }),
+            false => self.offsets.insert(PendingKey { group, number }, pending),
         };
     }
 
-    fn row(&self, key: &(Name, u64)) -> Row {
+    fn row(&self, key: &PendingKey) -> Row {
         Row::PendingOffsets {
-            group: key.0.clone(),
-            number: key.1,
+            group: key.group.clone(),
+            number: key.number,
             pending: self.offsets.get(key).cloned().unwrap_or_default(),
         }
     }
@@ -164,7 +171,7 @@ impl CoordinatorState {
             #[cfg(feature = "planted-bugs")]
             _ if quorate_planted_bugs::PlantedBug::ZombieCommitsOffsets.is_planted() => {}
             OffsetsOf::Native(member, epoch) => {
-                self.check_native_member(&group, &by, (member, epoch), &offsets).map_err(PendingRefusal::Group)?
+                self.check_native_member(&group, &by, member, epoch, &offsets).map_err(PendingRefusal::Group)?
             }
             OffsetsOf::Kafka(caller) => {
                 self.check_kafka_member(&group, &by, &caller, &offsets, now).map_err(PendingRefusal::KafkaGroup)?
@@ -183,7 +190,7 @@ impl CoordinatorState {
             .map_or(Ok(()), |entry| check_room(&group, entry, &offsets))
             .map_err(PendingRefusal::KafkaGroup)?;
 
-        let key = (group, enlistment.number);
+        let key = PendingKey { group, number: enlistment.number };
         let first = || PendingOffsets { producer_id, since_ms: now_ms, offsets: BTreeMap::new() };
         let mut pending = self.pending.offsets.get(&key).cloned().unwrap_or_else(first);
         for (partition, offset) in offsets {
@@ -202,7 +209,8 @@ impl CoordinatorState {
         &self,
         group: &Name,
         by: &Requester,
-        (member, epoch): (MemberId, u64),
+        member: MemberId,
+        epoch: u64,
         offsets: &[(PartitionId, KafkaOffset)],
     ) -> Result<(), Refusal> {
         if offsets.iter().any(|(_, offset)| !is_position(offset.offset)) {
@@ -239,7 +247,7 @@ impl CoordinatorState {
         }
     }
 
-    fn check_pending_limits(&self, key: &(Name, u64), pending: &PendingOffsets) -> Result<(), TransactionRefusal> {
+    fn check_pending_limits(&self, key: &PendingKey, pending: &PendingOffsets) -> Result<(), TransactionRefusal> {
         let size = |pending: &PendingOffsets| {
             (pending.offsets.len(), pending.offsets.values().map(|offset| offset.metadata.len()).sum::<usize>())
         };
@@ -253,16 +261,19 @@ impl CoordinatorState {
             )));
         }
         let others: Vec<_> =
-            self.pending.of(&key.0).filter(|(other, _)| *other != key).map(|(_, other)| size(other)).collect();
-        others.iter().for_each(|other| (count, bytes) = (count + other.0, bytes + other.1));
+            self.pending.of(&key.group).filter(|(other, _)| *other != key).map(|(_, other)| size(other)).collect();
+        for (other_count, other_bytes) in &others {
+            count += other_count;
+            bytes += other_bytes;
+        }
         let fits = count <= limits::OFFSETS_PER_GROUP_MAX && bytes <= limits::OFFSET_METADATA_BYTES_PER_GROUP_MAX;
         if fits && others.len() < limits::OPEN_TRANSACTIONS_MAX { Ok(()) } else { Err(TransactionRefusal::Busy) }
     }
 
     /// Commits or drops the offsets of a transaction, in all groups. `now_event` is the position of its marker among
     /// the node's [events](Arrival). Returns false if it has none.
-    pub fn mark(&mut self, (number, producer_id): (u64, i64), commit: bool, now_ms: i64, now_event: u64) -> bool {
-        let marked: Vec<_> = self.pending.offsets.extract_if(.., |key, _| key.1 == number).collect();
+    pub fn mark(&mut self, number: u64, producer_id: i64, commit: bool, now_ms: i64, now_event: u64) -> bool {
+        let marked: Vec<_> = self.pending.offsets.extract_if(.., |key, _| key.number == number).collect();
         let was_pending = !marked.is_empty();
         if !was_pending && !commit {
             // The offsets may still be on their way, and must not become part of the next transaction.
@@ -270,7 +281,7 @@ impl CoordinatorState {
         }
         for (key, pending) in marked {
             if commit {
-                self.store_offsets(&key.0, pending.offsets, now_ms);
+                self.store_offsets(&key.group, pending.offsets, now_ms);
             }
             self.pending.changed.insert(key);
         }
@@ -286,6 +297,6 @@ impl CoordinatorState {
     /// The numbers and producers of the transactions that have pending offsets.
     #[must_use]
     pub fn pending_transactions(&self) -> BTreeSet<(u64, i64)> {
-        self.pending.offsets.iter().map(|((_, number), pending)| (*number, pending.producer_id)).collect()
+        self.pending.offsets.iter().map(|(key, pending)| (key.number, pending.producer_id)).collect()
     }
 }

@@ -59,7 +59,7 @@ pub(super) async fn respond(broker: Arc<Broker>, caller: &Caller, request: &Part
 async fn route(broker: Arc<Broker>, caller: &Caller, request: &Parts) -> Response<Full<Bytes>> {
     if request.method != Method::HEAD && request.method != Method::GET {
         let rejected = response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "only GET and HEAD are allowed\n".to_owned());
-        return with_header(rejected, (ALLOW, HeaderValue::from_static("GET,HEAD")));
+        return with_header(rejected, ALLOW, HeaderValue::from_static("GET,HEAD"));
     }
     match request.uri.path() {
         "/livez" => response(StatusCode::OK, TEXT, "ok\n".to_owned()),
@@ -84,9 +84,7 @@ async fn render_metrics(broker: Arc<Broker>, headers: &HeaderMap) -> Response<Fu
     };
     // With many partitions this takes a while, so it runs on a blocking thread.
     match tokio::task::spawn_blocking(render).await {
-        Ok((kind, text)) => {
-            with_header(response(StatusCode::OK, kind, text), (VARY, HeaderValue::from_static("accept")))
-        }
+        Ok((kind, text)) => with_header(response(StatusCode::OK, kind, text), VARY, HeaderValue::from_static("accept")),
         Err(error) => response(StatusCode::INTERNAL_SERVER_ERROR, TEXT, format!("{error}\n")),
     }
 }
@@ -95,12 +93,12 @@ fn error_response(error: &AuthError) -> Response<Full<Bytes>> {
     let text = format!("{error}\n");
     match error {
         AuthError::Unauthenticated(_) => {
-            let challenge = (WWW_AUTHENTICATE, HeaderValue::from_static(CHALLENGE));
-            with_header(response(StatusCode::UNAUTHORIZED, TEXT, text), challenge)
+            let challenge = HeaderValue::from_static(CHALLENGE);
+            with_header(response(StatusCode::UNAUTHORIZED, TEXT, text), WWW_AUTHENTICATE, challenge)
         }
         AuthError::TooManyTries(seconds) => {
-            let later = (RETRY_AFTER, HeaderValue::from(*seconds));
-            with_header(response(StatusCode::TOO_MANY_REQUESTS, TEXT, text), later)
+            let later = HeaderValue::from(*seconds);
+            with_header(response(StatusCode::TOO_MANY_REQUESTS, TEXT, text), RETRY_AFTER, later)
         }
         AuthError::Forbidden(_) => response(StatusCode::FORBIDDEN, TEXT, text),
     }
@@ -109,10 +107,10 @@ fn error_response(error: &AuthError) -> Response<Full<Bytes>> {
 pub(super) fn response(status: StatusCode, content_type: &'static str, body: String) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::new(Bytes::from(body)));
     *response.status_mut() = status;
-    with_header(response, (CONTENT_TYPE, HeaderValue::from_static(content_type)))
+    with_header(response, CONTENT_TYPE, HeaderValue::from_static(content_type))
 }
 
-fn with_header(mut response: Response<Full<Bytes>>, (name, value): (HeaderName, HeaderValue)) -> Response<Full<Bytes>> {
+fn with_header(mut response: Response<Full<Bytes>>, name: HeaderName, value: HeaderValue) -> Response<Full<Bytes>> {
     response.headers_mut().insert(name, value);
     response
 }

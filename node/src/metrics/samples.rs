@@ -72,7 +72,8 @@ impl Samples {
             self.0.push((metric, Vec::new()));
             self.0.len() - 1
         });
-        &mut self.0[index].1
+        let (_, series) = &mut self.0[index];
+        series
     }
 
     pub(super) fn render(self) -> String {

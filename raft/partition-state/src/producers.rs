@@ -38,6 +38,13 @@ pub struct ProducerEntry {
     written: [Option<Written>; BATCHES_IN_FLIGHT_MAX],
 }
 
+/// The place of a transaction marker in the log.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MarkerPosition {
+    pub(crate) index: u64,
+    pub(crate) leader_time_ms: i64,
+}
+
 impl ProducerEntry {
     /// A producer that has written nothing in this epoch.
     #[must_use]
@@ -77,15 +84,15 @@ impl ProducerEntry {
 
     /// Returns the state of a producer after a marker of this epoch. It keeps the sequence and forgets the batches, so
     /// that no later batch is acknowledged as the duplicate of an aborted one.
-    pub(crate) fn marked(known: Option<&Self>, epoch: i16, number: u64, (index, leader_time_ms): (u64, i64)) -> Self {
+    pub(crate) fn marked(known: Option<&Self>, epoch: i16, number: u64, at: MarkerPosition) -> Self {
         let (epoch, last_sequence) = match known {
             None => (epoch, -2),
             Some(known) if epoch > known.epoch => (epoch, -1),
             Some(known) => (known.epoch, known.last().map_or(-1, |last| last.last_sequence)),
         };
         let closed = known.map_or(number, |known| known.closed.max(number));
-        let marker = Written { first_sequence: -1, last_sequence, base_offset: 0, index };
-        Self { closed, ..Self::new(epoch, true) }.with(marker, leader_time_ms)
+        let marker = Written { first_sequence: -1, last_sequence, base_offset: 0, index: at.index };
+        Self { closed, ..Self::new(epoch, true) }.with(marker, at.leader_time_ms)
     }
 
     /// Adds a batch with its leader time, and drops the oldest.

@@ -13,7 +13,7 @@ use crate::{
     compaction::{Compaction, Position, Step},
     entries::IdleProducer,
     idempotency::{KeyTable, KeyedBatch},
-    producers::{ProducerEntry, ProducerTable, Written},
+    producers::{MarkerPosition, ProducerEntry, ProducerTable, Written},
     transactions::{Aborted, OpenTransaction, Transactions, is_commit},
 };
 
@@ -277,7 +277,7 @@ impl PartitionState {
         let is_late =
             open.is_some_and(|open| open.number > number) || known.is_some_and(|known| known.closed >= number);
         if (closed.is_some() || !is_late) && (known.is_some() || !self.producers.is_full()) {
-            let at = (marker.index, marker.leader_time_ms);
+            let at = MarkerPosition { index: marker.index, leader_time_ms: marker.leader_time_ms };
             let marked = ProducerEntry::marked(known, marker.batch.producer_epoch, number, at);
             #[cfg(feature = "planted-bugs")]
             let marked = known
@@ -382,7 +382,8 @@ impl PartitionState {
             UndoTables::Written(producer_id, before) => _ = self.producers.set(producer_id, before),
             UndoTables::Replaced(producer_id, evicted) => {
                 self.producers.set(producer_id, None);
-                self.producers.set(evicted.0, Some(evicted.1));
+                let (evicted_id, entry) = *evicted;
+                self.producers.set(evicted_id, Some(entry));
             }
             UndoTables::Expired(expired) => {
                 expired.into_iter().for_each(|(id, before)| _ = self.producers.set(id, Some(before)));

@@ -70,7 +70,7 @@ impl Tracker {
             leader_time_ms: frame.leader_time_ms,
         });
         let decided =
-            self.decide((frame.index, frame.kind), append.as_ref(), &frame.payload, frame.payload.len() as u64)?;
+            self.decide(frame.index, frame.kind, append.as_ref(), &frame.payload, frame.payload.len() as u64)?;
         if let Some((Outcome::Appended { base_offset }, _)) = decided {
             // Kafka's field is 32 bits wide; the frame header holds the whole term.
             let leader_epoch = i32::try_from(frame.term).unwrap_or(i32::MAX);
@@ -84,7 +84,8 @@ impl Tracker {
     /// Decides an entry by its index and kind. A recovery knows only the size of a payload that has records.
     fn decide(
         &mut self,
-        (index, kind): (u64, FrameKind),
+        index: u64,
+        kind: FrameKind,
         append: Option<&Append<'_>>,
         payload: &Bytes,
         payload_bytes: u64,
@@ -128,12 +129,8 @@ impl Tracker {
             expected_end_offset: entry.header.expected_end_offset,
             leader_time_ms: entry.header.leader_time_ms,
         });
-        let decided = self.decide(
-            (index, entry.header.kind),
-            append.as_ref(),
-            &entry.payload,
-            entry.header.payload_bytes.into(),
-        )?;
+        let decided =
+            self.decide(index, entry.header.kind, append.as_ref(), &entry.payload, entry.header.payload_bytes.into())?;
         if let Some(batch) = entry.batch {
             let stored = (!entry.header.rejected).then(|| batch.base_offset.cast_unsigned());
             let decides = match decided {

@@ -19,7 +19,7 @@ impl LogStore {
     async fn read_entries(&self, start: u64, end: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
         let mut tries = 0;
         loop {
-            let frames = match self.0.log.plan_read(ReadStart::Index(start), end, bytes_max) {
+            let frames = match self.shared.log.plan_read(ReadStart::Index(start), end, bytes_max) {
                 ReadPlan::Ready(frames) => frames,
                 ReadPlan::Cold(read) => match tokio::task::spawn_blocking(move || read.run()).await? {
                     Ok(frames) => frames,

@@ -71,23 +71,23 @@ impl LogStore {
     pub(crate) fn finish_by_age(&self, stretch: Option<Duration>, seed: u64) {
         let length_ms = stretch.map(|length| i64::try_from(length.as_millis()).unwrap_or(i64::MAX).max(1));
         let phase_ms = length_ms.map_or(0, |length| (seed % length.unsigned_abs()).cast_signed());
-        let mut windows = self.0.windows.lock();
+        let mut windows = self.shared.windows.lock();
         windows.length_ms = length_ms;
         windows.phase_ms = phase_ms;
     }
 
     /// Begins a new segment, with a checkpoint.
     pub(crate) fn seal(&self) {
-        let _order = self.0.order.lock();
-        if let Some(base_index) = self.0.log.seal() {
+        let _order = self.shared.order.lock();
+        if let Some(base_index) = self.shared.log.seal() {
             self.checkpoint(base_index);
         }
     }
 
     /// Appends frames, and seals the active segment where its window ends. Called with `order` held.
     pub(super) fn append_by_age(&self, frames: Vec<Frame>, done: Completion) {
-        let log = &self.0.log;
-        let mut parts = self.0.windows.lock().cut(frames).into_iter();
+        let log = &self.shared.log;
+        let mut parts = self.shared.windows.lock().cut(frames).into_iter();
         let mut last = parts.next().unwrap_or_default();
         let mut begun = Vec::new();
         for next in parts {

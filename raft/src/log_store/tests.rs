@@ -94,7 +94,7 @@ async fn append(store: &mut LogStore, entries: &[Entry]) {
 /// The checkpoint of the segment that holds an entry, once all checkpoints are on disk.
 async fn checkpoint_at(store: &LogStore, engine: &LogEngine, index: u64) -> (u64, Checkpoint) {
     // Threads that encode a checkpoint hold the store until they are done.
-    while Arc::strong_count(&store.0) > 1 {
+    while Arc::strong_count(&store.shared) > 1 {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     let (done, drained) = oneshot::channel();
@@ -164,16 +164,16 @@ async fn a_state_taken_before_a_truncation_is_not_kept_after_it() {
     let (mut store, engine) = open();
     let lost: Vec<_> = (0..12).map(|index| batch(1, index)).collect();
     append(&mut store, &lost).await;
-    let truncations = *store.0.truncations.lock();
+    let truncations = *store.shared.truncations.lock();
     store.truncate_after(None).await.unwrap();
     let kept: Vec<_> = (0..12).map(|index| batch(2, index)).collect();
     append(&mut store, &kept).await;
     let (base_index, checkpoint) = checkpoint_at(&store, &engine, 11).await;
     assert!(base_index > 0);
     // As if the thread that saves the old checkpoint had been slow.
-    store.0.keep(base_index, &Checkpoint::default(), truncations);
+    store.shared.keep(base_index, &Checkpoint::default(), truncations);
     assert_eq!(checkpoint_at(&store, &engine, 11).await, (base_index, checkpoint));
-    store.0.keep(base_index, &Checkpoint::default(), truncations + 1);
+    store.shared.keep(base_index, &Checkpoint::default(), truncations + 1);
     assert_eq!(checkpoint_at(&store, &engine, 11).await, (base_index, Checkpoint::default()), "else it is kept");
 }
 

@@ -64,7 +64,7 @@ impl<T> State<T> {
             self.waiting.push((self.tickets, waker.clone()));
             return None;
         };
-        let known = &mut self.waiting[place].1;
+        let (_, known) = &mut self.waiting[place];
         if known.will_wake(waker) { None } else { Some(mem::replace(known, waker.clone())) }
     }
 

@@ -7,7 +7,11 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 
 /// The store of one node. It survives crashes; the handles from [`MemoryStore::mount`] do not.
 #[derive(Debug, Default)]
-pub struct MemoryStore(Mutex<State>, Condvar);
+pub struct MemoryStore {
+    state: Mutex<State>,
+    /// Wakes the flushes that are held.
+    released: Condvar,
+}
 
 #[derive(Debug, Default)]
 struct State {
@@ -27,7 +31,7 @@ impl State {
 
 impl MemoryStore {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock()
+        self.state.lock()
     }
 
     /// A store that works until the next crash.
@@ -42,7 +46,7 @@ impl MemoryStore {
         let mut state = self.state();
         state.life += 1;
         state.live = state.flushed.clone();
-        self.1.notify_all();
+        self.released.notify_all();
     }
 
     /// Enables or disables the failure of all writes.
@@ -58,7 +62,7 @@ impl MemoryStore {
     /// Blocks all flushes until the next crash, or releases them.
     pub fn hold(&self, holds: bool) {
         self.state().holds = holds;
-        self.1.notify_all();
+        self.released.notify_all();
     }
 
     /// Flushes, as the operating system may at any time.
@@ -105,7 +109,7 @@ impl KvStore for Mount {
     }
 
     fn flush(&self) -> Result<(), KvError> {
-        self.store.1.wait_while(&mut self.store.state(), |state| state.holds && state.life == self.life);
+        self.store.released.wait_while(&mut self.store.state(), |state| state.holds && state.life == self.life);
         self.with(|state| state.flushed = state.live.clone())
     }
 }

@@ -378,7 +378,10 @@ impl Engine {
         if let Some(assigned) = self.partitions.get_mut(&partition) {
             match next_offset {
                 Some(next_offset) => assigned.advance(next_offset),
-                None => (assigned.task, assigned.read_epoch) = (None, None),
+                None => {
+                    assigned.task = None;
+                    assigned.read_epoch = None;
+                }
             }
         }
     }

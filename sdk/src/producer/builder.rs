@@ -175,7 +175,7 @@ impl ProducerBuilder {
             false => None,
         };
         let settings = Settings { in_flight, ..self.settings };
-        Ok(Producer::new(self.client, (&topic, &options), self.partition, producer_id, settings, None))
+        Ok(Producer::new(self.client, &topic, &options, self.partition, producer_id, settings, None))
     }
 }
 

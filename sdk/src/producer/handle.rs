@@ -112,7 +112,8 @@ impl Shared {
 impl Producer {
     pub(super) fn new(
         client: Client,
-        (topic, options): (&TopicInfo, &TopicOptions),
+        topic: &TopicInfo,
+        options: &TopicOptions,
         default_partition: Option<PartitionIndex>,
         producer_id: Option<ProducerId>,
         settings: Settings,
@@ -156,12 +157,13 @@ impl Producer {
     /// Creates a producer for the records of one transaction.
     pub(crate) fn in_transaction(
         client: Client,
-        topic: (&TopicInfo, &TopicOptions),
+        topic: &TopicInfo,
+        options: &TopicOptions,
         scope: Arc<TransactionScope>,
         settings: Settings,
     ) -> Self {
         let producer_id = ProducerId(scope.producer.id.cast_unsigned());
-        Self::new(client, topic, None, Some(producer_id), settings, Some(scope))
+        Self::new(client, topic, options, None, Some(producer_id), settings, Some(scope))
     }
 
     /// Adds a record to the buffer, waiting for space if necessary, and returns a future for its delivery.

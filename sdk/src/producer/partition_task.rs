@@ -12,7 +12,7 @@ use std::{
 };
 
 use futures::{StreamExt, stream::FuturesUnordered};
-use quorate_cluster_config::{NodeId, PartitionIndex};
+use quorate_cluster_config::{NodeId, PartitionId, PartitionIndex};
 use quorate_protocol::{ApiError, ErrorCode, ProduceRequest, ProduceResponse};
 use tokio::time::sleep_until;
 
@@ -100,7 +100,9 @@ impl PartitionTask {
             }
             let timer = self.next_timer();
             tokio::select! {
-                Some(answer) = self.in_flight.next(), if !self.in_flight.is_empty() => self.note_answer(answer),
+                Some((number, answer)) = self.in_flight.next(), if !self.in_flight.is_empty() => {
+                    self.note_answer(number, answer);
+                }
                 () = self.accumulator.changed() => {}
                 () = sleep_until(active_clock::timer(timer).into()) => {}
             }
@@ -254,13 +256,15 @@ impl PartitionTask {
         match batch.builder.build(producer.stamp()) {
             Ok(bytes) => {
                 producer.advance(record_count);
-                self.window.push(SentBatch::new(
-                    (bytes, base_sequence),
+                self.window.push(SentBatch {
+                    bytes,
+                    base_sequence,
                     expected_end_offset,
-                    (opened_at, deadline),
-                    producer.id.map(|_| SystemTime::now()),
+                    opened_at,
+                    deadline,
+                    stamped_at: producer.id.map(|_| SystemTime::now()),
                     pending,
-                ));
+                });
             }
             Err(error) => pending.end(Err(ProduceError::Encode(error.to_string()))),
         }
@@ -300,7 +304,7 @@ impl PartitionTask {
                 }));
             // The first poll queues the request: this is what keeps the batches in order on the wire.
             match futures::poll!(call.as_mut()) {
-                Poll::Ready(answer) => self.note_answer(answer),
+                Poll::Ready((number, answer)) => self.note_answer(number, answer),
                 Poll::Pending => self.in_flight.push(call),
             }
         }
@@ -329,7 +333,7 @@ impl PartitionTask {
         self.route.as_ref().map(|(_, connection)| connection.clone())
     }
 
-    fn note_answer(&mut self, (number, answer): Answer) {
+    fn note_answer(&mut self, number: BatchNumber, answer: Result<ProduceResponse, CallFailure>) {
         match answer {
             Ok(ProduceResponse { base_offset, duplicate, .. }) => {
                 self.backoff.reset();
@@ -401,8 +405,8 @@ impl PartitionTask {
 
     /// Waits for outstanding responses, pauses, looks up the leader, and lets the window start over.
     async fn recover(&mut self) {
-        while let Some(answer) = self.in_flight.next().await {
-            self.note_answer(answer);
+        while let Some((number, answer)) = self.in_flight.next().await {
+            self.note_answer(number, answer);
         }
         self.route = None;
         let pause = self.backoff.next();
@@ -413,7 +417,7 @@ impl PartitionTask {
             sleep_until(until.into()).await;
             Ok::<(), Infallible>(())
         };
-        let place = (self.shared.topic, self.partition);
+        let place = PartitionId { topic: self.shared.topic, index: self.partition };
         let router = self.shared.client.router();
         // An overloaded node is still the leader, and a lookup would add to its load.
         if self.last_failure.as_ref().is_some_and(|(_, failure)| failure.code() == Some(ErrorCode::Overloaded)) {

@@ -25,25 +25,15 @@ pub(super) struct SentBatch {
     /// For a conditional batch: the end offset that the partition must have.
     pub(super) expected_end_offset: Option<u64>,
     /// Measured by `active_clock`, like the deadline.
-    opened_at: Instant,
+    pub(super) opened_at: Instant,
     pub(super) deadline: Instant,
     /// The time at which the batch got its producer id, if it has one. Uses the system clock, which keeps running while
     /// the machine sleeps.
-    stamped_at: Option<SystemTime>,
+    pub(super) stamped_at: Option<SystemTime>,
     pub(super) pending: PendingBatch,
 }
 
 impl SentBatch {
-    pub(super) fn new(
-        (bytes, base_sequence): (Bytes, i32),
-        expected_end_offset: Option<u64>,
-        (opened_at, deadline): (Instant, Instant),
-        stamped_at: Option<SystemTime>,
-        pending: PendingBatch,
-    ) -> Self {
-        Self { bytes, base_sequence, expected_end_offset, opened_at, deadline, stamped_at, pending }
-    }
-
     /// Returns true if it must not be sent again.
     pub(super) fn is_over(&self, now: Instant) -> bool {
         self.deadline <= now || may_be_forgotten(self.stamped_at)

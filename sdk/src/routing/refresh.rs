@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures::{StreamExt, stream::FuturesUnordered};
-use quorate_cluster_config::{Address, PartitionIndex, TopicId};
+use quorate_cluster_config::{Address, PartitionId, TopicId};
 use quorate_protocol::{ApiError, ErrorCode, TopicSelector, TopicsRequest, TopicsResponse};
 use tokio::time::timeout_at;
 
@@ -57,11 +57,12 @@ impl Router {
     /// The error of `pause`.
     pub(crate) async fn look_for_leader<E>(
         self: &Arc<Self>,
-        (topic, partition): (TopicId, PartitionIndex),
+        id: PartitionId,
         later_than: u64,
         deadline: Instant,
         pause: impl Future<Output = Result<(), E>>,
     ) -> Result<Refreshed, E> {
+        let PartitionId { topic, index: partition } = id;
         let mut changes = self.topology().changes();
         let known = async {
             while self.topology().leader_epoch(topic, partition) <= later_than {

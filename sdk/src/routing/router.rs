@@ -301,7 +301,7 @@ impl Router {
             };
             let deadline = attempts.deadline();
             let pause = attempts.pause(&failure, || self.describe_addresses());
-            let looked = self.look_for_leader((topic, partition), epoch, deadline, pause).await?;
+            let looked = self.look_for_leader(PartitionId { topic, index: partition }, epoch, deadline, pause).await?;
             if let Refreshed::Gone(refusal) = looked {
                 return Err(attempts.refused(refusal));
             }

@@ -123,7 +123,7 @@ impl TransactionalProducer {
             *partitions = client.current_partition_count(known.info.id, *partitions).await;
             known.counted_at = Instant::now();
         }
-        let writer = Producer::in_transaction(client.clone(), (&known.info, &known.options), scope, self.settings);
+        let writer = Producer::in_transaction(client.clone(), &known.info, &known.options, scope, self.settings);
         if self.topics.len() < TOPICS_CACHED_MAX {
             self.topics.insert(topic.clone(), known);
         }

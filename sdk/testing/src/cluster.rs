@@ -12,7 +12,7 @@ use quorate_faulty_vfs::{PowerCut, SplitMix64};
 
 use crate::{
     Credentials, TestingError, free_ports,
-    member::Member,
+    member::{Member, Ports},
     network::{Link, Links, Rule},
     secure::{connect, require_login, until_known},
 };
@@ -65,7 +65,7 @@ impl ClusterBuilder {
         let (client_ports, rest) = ports.split_at(usize::from(self.nodes));
         let (http_ports, peer_ports) = rest.split_at(usize::from(self.nodes));
         let links = Arc::new(Links::default());
-        let ports = client_ports.iter().zip(http_ports).map(|(client, http)| (*client, *http));
+        let ports = client_ports.iter().zip(http_ports).map(|(client, http)| Ports { client: *client, http: *http });
         let nodes = (1..).zip(ports).map(|(number, ports)| Member::new(number, ports, peer_ports, links.clone()));
         let nodes = nodes.collect::<Result<_, _>>()?;
         let mut cluster = Cluster { nodes, links, timeout: self.timeout, administrator: None };

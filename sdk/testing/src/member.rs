@@ -33,23 +33,31 @@ fn address(port: u16) -> Result<Address, TestingError> {
     parsed.map_err(|error| TestingError::Start { node: 0, reason: error.to_string() })
 }
 
+/// The ports on which a member serves clients.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Ports {
+    pub(crate) client: u16,
+    pub(crate) http: u16,
+}
+
 impl Member {
-    pub(crate) fn new(
-        number: u16,
-        (client_port, http_port): (u16, u16),
-        peer_ports: &[u16],
-        links: Arc<Links>,
-    ) -> Result<Self, TestingError> {
+    pub(crate) fn new(number: u16, ports: Ports, peer_ports: &[u16], links: Arc<Links>) -> Result<Self, TestingError> {
         let directory = tempfile::Builder::new().prefix("quorate-testing-").tempdir()?;
         let seeds = peer_ports.iter().map(|port| address(*port)).collect::<Result<Vec<_>, _>>()?;
         let mut config = NodeConfig::new(directory.path());
-        config.listen = address(client_port)?;
+        config.listen = address(ports.client)?;
         config.peer_listen = seeds.get(usize::from(number) - 1).cloned().ok_or(TestingError::Size(number))?;
-        config.http_listen = Some(address(http_port)?);
+        config.http_listen = Some(address(ports.http)?);
         config.seeds = seeds;
         config.log.tail_cache_bytes = TAIL_CACHE_BYTES;
         config.retention.check_interval = RETENTION_CHECK_INTERVAL;
-        Ok(Self { number, http_port, node: TestNode::new(number.into(), links), config, _directory: directory })
+        Ok(Self {
+            number,
+            http_port: ports.http,
+            node: TestNode::new(number.into(), links),
+            config,
+            _directory: directory,
+        })
     }
 
     pub(crate) fn client_address(&self) -> &Address {

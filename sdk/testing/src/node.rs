@@ -152,9 +152,9 @@ impl TestNode {
         let (report, phase) = watch::channel(Phase::Starting);
         let stopped = Arc::clone(&stop);
         let own_interface = interface.clone();
-        let config = (config, self.extended.clone());
+        let extended = self.extended.clone();
         runtime.spawn(async move {
-            let ended = serve(config, seams, &stopped, &report).await;
+            let ended = serve(config, extended, seams, &stopped, &report).await;
             own_interface.shut_down();
             report.send_replace(Phase::Exited(ended.inspect_err(|why| tracing::error!("{why}"))));
         });
@@ -208,13 +208,14 @@ impl TestNode {
 
 /// Does what the `main` function of `quorate-node` does.
 async fn serve(
-    config: (NodeConfig, ExtendedConfig),
+    config: NodeConfig,
+    extended: ExtendedConfig,
     seams: Seams,
     stop: &Notify,
     phase: &watch::Sender<Phase>,
 ) -> Result<(), String> {
     let node = tokio::select! {
-        node = start(config, seams) => node.map_err(|error| error.to_string())?,
+        node = start(config, extended, seams) => node.map_err(|error| error.to_string())?,
         () = stop.notified() => return Ok(()),
     };
     phase.send_replace(Phase::Joined);
@@ -230,7 +231,7 @@ async fn serve(
     }
 }
 
-async fn start((config, extended): (NodeConfig, ExtendedConfig), seams: Seams) -> Result<Node, NodeError> {
+async fn start(config: NodeConfig, extended: ExtendedConfig, seams: Seams) -> Result<Node, NodeError> {
     let began = Instant::now();
     loop {
         match Node::start_extended(config.clone(), seams.clone(), extended.clone()).await {

@@ -181,7 +181,8 @@ async fn newest_offsets<E, F: Future<Output = Result<Vec<i64>, E>>>(
     }
     let mut starts: Vec<_> = tails.into_iter().map(|(partition, tail)| (partition, tail.end)).collect();
     for (_, index) in newest {
-        starts[index].1 -= 1;
+        let (_, start) = &mut starts[index];
+        *start -= 1;
     }
     Ok(starts)
 }

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use bytes::Bytes;
 use quorate::{Client, Isolation, Name, Position, Record, TopicName};
 
-use super::clients::{ABORTED, GROUP, MIRROR, PLAIN, Seen, TIERED, text, topic};
+use super::clients::{ABORTED, Covered, GROUP, MIRROR, PLAIN, Seen, TIERED, text, topic};
 use crate::chaos::{
     cluster::topic_name,
     options::{COMPACTED, EVENTS, LEDGER},
@@ -90,9 +90,9 @@ impl Contents {
         })
     }
 
-    /// Checks what holds in the original and in each whole point. These must be there: the first `committed`
-    /// transactions, and the plain records up to `plain_end`.
-    pub(super) fn check_whole(&self, seen: &Seen, (committed, plain_end): (usize, u64)) -> Result<(), String> {
+    /// Checks what holds in the original and in each whole point. The `covered` writes must be there.
+    pub(super) fn check_whole(&self, seen: &Seen, covered: Covered) -> Result<(), String> {
+        let Covered { committed, plain_end } = covered;
         let [tiered, mirror] = self.committed.each_ref().map(|records| records.values().collect::<Vec<_>>());
         let label =
             |record: &Record| String::from_utf8_lossy(record.value.as_deref().unwrap_or_default()).replace("00", "");

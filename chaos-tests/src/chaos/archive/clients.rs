@@ -21,6 +21,15 @@ pub(super) const MIRROR: &str = "backup/mirror";
 pub(super) const GROUP: &str = "backup-readers";
 pub(super) const ABORTED: &str = "aborted";
 
+/// The acknowledged writes that a point must contain.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Covered {
+    /// The number of committed transactions.
+    pub(super) committed: usize,
+    /// The end offset of the plain records.
+    pub(super) plain_end: u64,
+}
+
 /// What the clients have seen.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
@@ -29,7 +38,7 @@ pub(super) struct Seen {
     /// The end of the acknowledged records of [`PLAIN`].
     pub(super) plain_end: u64,
     /// The hash of each requested point, with the two figures above from before the request.
-    pub(super) points: BTreeMap<String, (usize, u64)>,
+    pub(super) points: BTreeMap<String, Covered>,
     /// The records that were read from random offsets of [`TIERED`].
     pub(super) reads: Vec<(u64, Record)>,
     sent: u64,
@@ -123,7 +132,7 @@ impl Clients {
     pub(super) async fn point(&self, within: Duration) -> Result<String, String> {
         let covered = {
             let seen = self.seen();
-            (seen.committed.len(), seen.plain_end)
+            Covered { committed: seen.committed.len(), plain_end: seen.plain_end }
         };
         let round = self.client.archive(ArchiveRequest::Now).await.map_err(text)?.next_round;
         let deadline = Instant::now() + within;

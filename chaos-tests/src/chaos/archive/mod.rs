@@ -42,7 +42,7 @@ use crate::{
     history::{Keyed, Recorder},
 };
 use checks::Contents;
-use clients::{Clients, MIRROR, PLAIN, TIERED, text, topic};
+use clients::{Clients, Covered, MIRROR, PLAIN, TIERED, text, topic};
 use store::{CORRUPT, FAULT, FAULTS};
 
 const STREAM: u64 = u64::MAX - 26;
@@ -230,7 +230,8 @@ impl<'a> Backup<'a> {
         let original = Contents::of(&client, &names).await?;
         {
             let seen = self.clients.seen();
-            original.check().and_then(|()| original.check_whole(&seen, (seen.committed.len(), seen.plain_end)))?;
+            let covered = Covered { committed: seen.committed.len(), plain_end: seen.plain_end };
+            original.check().and_then(|()| original.check_whole(&seen, covered))?;
             if let Some((offset, _)) =
                 seen.reads.iter().find(|(offset, record)| original.committed[0].get(&(0, *offset)) != Some(record))
             {
@@ -239,7 +240,7 @@ impl<'a> Backup<'a> {
         }
         let is_twin = self.random.chance(1, 2);
         if is_twin {
-            self.restore(&archive, (&newest, true), &original, Restore::Twin).await?;
+            self.restore(&archive, &newest, true, &original, Restore::Twin).await?;
         }
         for node in cluster.nodes.iter_mut().filter(|node| node.is_running()) {
             node.try_stop().await?;
@@ -248,7 +249,7 @@ impl<'a> Backup<'a> {
         // one.
         let expected = (!is_twin || requested_at.elapsed() < self.keep).then_some(newest.as_str());
         if !is_twin {
-            self.restore(&archive, (&newest, true), &original, Restore::Interrupted).await?;
+            self.restore(&archive, &newest, true, &original, Restore::Interrupted).await?;
         }
         let problems =
             if is_corrupt { Vec::new() } else { archive.verify(expected, |_| ()).await.map_err(text)?.problems };
@@ -270,7 +271,7 @@ impl<'a> Backup<'a> {
             for (hash, name) in some {
                 // Points from before the repair stay damaged.
                 if !is_corrupt || name.round >= repaired_in || losses::check(&archive, *name).await.is_ok() {
-                    self.restore(&archive, (hash, is_whole), &original, Restore::Earlier).await?;
+                    self.restore(&archive, hash, is_whole, &original, Restore::Earlier).await?;
                     break;
                 }
             }
@@ -290,7 +291,8 @@ impl<'a> Backup<'a> {
     async fn restore(
         &mut self,
         archive: &Archive,
-        (hash, is_whole): (&str, bool),
+        hash: &str,
+        is_whole: bool,
         original: &Contents,
         kind: Restore,
     ) -> Result<(), String> {
@@ -344,7 +346,7 @@ impl<'a> Backup<'a> {
                 let hash = clients.point(WITHIN).await?;
                 wait_for_restores(&client, true).await?;
                 let twin = Contents::of(&client, &self.topics()?).await?;
-                Box::pin(self.restore(&own, (&hash, true), &twin, Restore::Again)).await?;
+                Box::pin(self.restore(&own, &hash, true, &twin, Restore::Again)).await?;
             }
             let panic = cluster
                 .nodes

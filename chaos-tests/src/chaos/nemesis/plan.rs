@@ -1,6 +1,6 @@
 //! Plans the fault schedule from the seed alone.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, ops::Range, time::Duration};
 
 use quorate_faulty_vfs::SplitMix64;
 
@@ -9,7 +9,7 @@ use super::{NemesisKind, Role};
 /// The longest slot is this many times as long as the shortest.
 const SLOT_WEIGHT_MAX: u64 = 5;
 /// The share of its slot for which a fault lasts, in percent.
-const LASTS_PERCENT: (u64, u64) = (25, 75);
+const LASTS_PERCENT: Range<u64> = 25..75;
 /// The same for faults that need long to do their harm.
 const LASTS_LONG_PERCENT: u64 = 85;
 /// One in this many faults overlaps with a second one.
@@ -71,19 +71,18 @@ pub fn plan(seed: u64, kinds: &[NemesisKind], within: Duration, pace: Pace) -> V
             kinds_left = shuffled(kinds, &mut random);
         }
         let percent = |percent: u64| slot * percent as u32 / 100;
-        let lasts = LASTS_PERCENT.0 + random.below(LASTS_PERCENT.1 - LASTS_PERCENT.0);
+        let lasts = LASTS_PERCENT.start + random.below(LASTS_PERCENT.end - LASTS_PERCENT.start);
         let lasts = match kinds_left.last() {
             Some(NemesisKind::VoteLoss | NemesisKind::Snapshot) => LASTS_LONG_PERCENT,
             _ => lasts,
         };
         let at = random.below(90 - lasts);
-        steps
-            .extend(kinds_left.pop().map(|kind| step(&mut random, (kind, pace), begins + percent(at), percent(lasts))));
+        steps.extend(kinds_left.pop().map(|kind| step(&mut random, kind, pace, begins + percent(at), percent(lasts))));
         if random.chance(1, OVERLAP_ONCE_IN) && pace.overlap {
             let kind = kinds[random.below(kinds.len() as u64) as usize];
             let at = at + random.below(lasts);
-            let lasts = (95 - at).min(LASTS_PERCENT.0);
-            steps.push(step(&mut random, (kind, pace), begins + percent(at), percent(lasts)));
+            let lasts = (95 - at).min(LASTS_PERCENT.start);
+            steps.push(step(&mut random, kind, pace, begins + percent(at), percent(lasts)));
         }
         begins += slot;
     }
@@ -94,7 +93,7 @@ pub fn plan(seed: u64, kinds: &[NemesisKind], within: Duration, pace: Pace) -> V
     steps
 }
 
-fn step(random: &mut SplitMix64, (kind, pace): (NemesisKind, Pace), at: Duration, lasts: Duration) -> Step {
+fn step(random: &mut SplitMix64, kind: NemesisKind, pace: Pace, at: Duration, lasts: Duration) -> Step {
     let roles = kind.roles();
     let drawn = roles[random.below(roles.len() as u64) as usize];
     let role = pace.role.filter(|role| roles.contains(role)).unwrap_or(drawn);

@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::{self, Display},
+    ops::Range,
     time::Duration,
 };
 
@@ -16,14 +17,14 @@ use crate::{
 };
 
 /// The delay in both directions together stays below the shortest election timeout, so that leaders stay.
-const DELAY_MS: (u64, u64) = (5, 150);
+const DELAY_MS: Range<u64> = 5..150;
 
 /// The added sync latency of a slow disk.
-const SYNC_DELAY_MS: (u64, u64) = (50, 300);
+const SYNC_DELAY_MS: Range<u64> = 50..300;
 /// The bandwidth of throttled links, in bytes per second.
-const THROTTLE_BYTES: (u32, u32) = (20_000, 400_000);
+const THROTTLE_BYTES: Range<u32> = 20_000..400_000;
 /// One of this many bytes is corrupted.
-const CORRUPT_ONCE_IN: (u32, u32) = (2_000, 100_000);
+const CORRUPT_ONCE_IN: Range<u32> = 2_000..100_000;
 /// The largest jump of a clock.
 const CLOCK_MS_MAX: u64 = 3_600_000;
 
@@ -193,15 +194,15 @@ pub fn aim(step: &Step, roles: &Roles) -> Result<Action, String> {
         }
         NemesisKind::Reset => Action::Reset(both()),
         NemesisKind::Delay => {
-            let delay = DELAY_MS.0 + choice % (DELAY_MS.1 - DELAY_MS.0);
+            let delay = DELAY_MS.start + choice % (DELAY_MS.end - DELAY_MS.start);
             all(both(), Rule::Delay(Duration::from_millis(delay)))
         }
         NemesisKind::Throttle => {
-            let bytes = THROTTLE_BYTES.0 + choice as u32 % (THROTTLE_BYTES.1 - THROTTLE_BYTES.0);
+            let bytes = THROTTLE_BYTES.start + choice as u32 % (THROTTLE_BYTES.end - THROTTLE_BYTES.start);
             all(both(), Rule::Throttle(bytes))
         }
         NemesisKind::Corrupt => {
-            let once_in = CORRUPT_ONCE_IN.0 + choice as u32 % (CORRUPT_ONCE_IN.1 - CORRUPT_ONCE_IN.0);
+            let once_in = CORRUPT_ONCE_IN.start + choice as u32 % (CORRUPT_ONCE_IN.end - CORRUPT_ONCE_IN.start);
             let of_clients = clients();
             let links = match choice % 3 {
                 0 => both(),
@@ -218,14 +219,17 @@ pub fn aim(step: &Step, roles: &Roles) -> Result<Action, String> {
                 1 => all(links.into_iter().filter(|link| link.to == CLIENTS).collect(), Rule::Drop),
                 2 => all(links, Rule::Hold),
                 3 => Action::Reset(links),
-                _ => all(links, Rule::Delay(Duration::from_millis(DELAY_MS.0 + choice % (DELAY_MS.1 - DELAY_MS.0)))),
+                _ => all(
+                    links,
+                    Rule::Delay(Duration::from_millis(DELAY_MS.start + choice % (DELAY_MS.end - DELAY_MS.start))),
+                ),
             }
         }
         NemesisKind::Stop => Action::Stop(nodes),
         NemesisKind::PauseKill => Action::PauseKill(nodes),
         NemesisKind::Rolling => Action::Rolling(nodes),
         NemesisKind::SlowDisk => {
-            let sync_delay_ms = SYNC_DELAY_MS.0 + choice % (SYNC_DELAY_MS.1 - SYNC_DELAY_MS.0);
+            let sync_delay_ms = SYNC_DELAY_MS.start + choice % (SYNC_DELAY_MS.end - SYNC_DELAY_MS.start);
             Action::Faults(nodes, NodeFaults { sync_delay_ms, ..NodeFaults::default() })
         }
         NemesisKind::FullDisk => Action::Faults(nodes, NodeFaults { full: true, ..NodeFaults::default() }),

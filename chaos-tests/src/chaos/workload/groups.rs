@@ -1,6 +1,6 @@
 //! Members of a consumer group that join, leave and crash, and a reader of the group's committed offsets.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{collections::HashMap, ops::Range, sync::Arc, time::Duration};
 
 use quorate::{
     Client, CommitMode, ConsumedRecord, ErrorCode, GroupConsumer, Name, PartitionId, Position, RebalanceEvent, TopicId,
@@ -39,7 +39,7 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_WAIT: Duration = Duration::from_millis(200);
 const ERROR_PAUSE: Duration = Duration::from_millis(50);
 /// The shortest and longest life of a member, in milliseconds.
-const LIFE_MS: (u64, u64) = (2_000, 10_000);
+const LIFE_MS: Range<u64> = 2_000..10_000;
 /// The time limit for leaving, which includes a last commit.
 const LEAVE_MAX: Duration = Duration::from_secs(5);
 /// A member with manual commits commits after one in this many polls.
@@ -101,7 +101,7 @@ pub(super) async fn start(process: Process) -> Result<JoinHandle<()>, String> {
                 1 => CommitMode::Interval(Duration::from_millis(300)),
                 _ => CommitMode::Manual,
             };
-            let life = Duration::from_millis(LIFE_MS.0 + random.below(LIFE_MS.1 - LIFE_MS.0));
+            let life = Duration::from_millis(LIFE_MS.start + random.below(LIFE_MS.end - LIFE_MS.start));
             let leaves = random.chance(1, 2);
             let (leave, leaving) = watch::channel(false);
             let (done, mut left) = watch::channel(());
@@ -168,7 +168,7 @@ async fn member(process: &Process, topics: &Topics, mode: CommitMode, mut leavin
             }
             Err(error) => match consumers::as_overtaken(&error) {
                 Some((overtaken, offset)) => {
-                    go_on(process, topics, &mut consumer, &overtaken, (invoked_ns, offset)).await
+                    go_on(process, topics, &mut consumer, invoked_ns, &overtaken, offset).await
                 }
                 None => {
                     consumers::note_of_member(process, &error);
@@ -190,8 +190,9 @@ async fn go_on(
     process: &Process,
     topics: &Topics,
     consumer: &mut GroupConsumer,
+    invoked_ns: u64,
     overtaken: &Overtaken<'_>,
-    (invoked_ns, offset): (u64, u64),
+    offset: u64,
 ) {
     let is_it = |id: &PartitionId| {
         id.index == overtaken.index && overtaken.topic.is_none_or(|topic| consumer.topic(*id) == Some(topic))

@@ -1,6 +1,6 @@
 //! Producers: idempotent ones with several batches in flight, some of which crash repeatedly, and non-idempotent ones.
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
 use quorate::{Delivery, ProduceError, Producer, ProducerRecord, Record, RecordMetadata};
 use quorate_faulty_vfs::SplitMix64;
@@ -37,7 +37,7 @@ const GRACE: Duration = Duration::from_secs(10);
 /// An arbitrary timestamp.
 pub(super) const TIMESTAMP_MS: i64 = 1_700_000_000_000;
 /// The shortest and longest life of a crashing producer, in milliseconds.
-const LIFE_MS: (u64, u64) = (500, 4_000);
+const LIFE_MS: Range<u64> = 500..4_000;
 
 /// The bulk producer: its interval, the maximum number of records of its bursts, and the size of its batches.
 const BULK_PACE: Duration = Duration::from_millis(20);
@@ -106,7 +106,7 @@ pub(super) fn start_crashing(process: Process, delivery_timeout: Duration) -> Jo
                     Err(error) => tracing::debug!(error, "a producer could not be built"),
                 }
             });
-            let life = Duration::from_millis(LIFE_MS.0 + random.below(LIFE_MS.1 - LIFE_MS.0));
+            let life = Duration::from_millis(LIFE_MS.start + random.below(LIFE_MS.end - LIFE_MS.start));
             let ended = timeout(life, stopped.changed()).await;
             match running {
                 Ok(running) => running.kill().await,

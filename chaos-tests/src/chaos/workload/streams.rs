@@ -3,6 +3,7 @@
 
 use std::{
     collections::BTreeMap,
+    ops::Range,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -182,7 +183,7 @@ impl Racer {
                 number += count;
                 operations.spawn(async move {
                     sleep(delay).await;
-                    let numbers = (number - count, count);
+                    let numbers = number - count..number;
                     match choice {
                         0 | 1 => drop(racer.read(key, Some(versions[0].unwrap_or(0).saturating_sub(40))).await),
                         2 | 3 => drop(racer.read(key, None).await),
@@ -195,13 +196,15 @@ impl Racer {
         operations.join_all().await;
     }
 
-    async fn append(&self, key: u64, (number, count): (u64, u64), condition: Option<Option<u64>>) {
+    async fn append(&self, key: u64, numbers: Range<u64>, condition: Option<Option<u64>>) {
+        let number = numbers.start;
+        let count = numbers.end - numbers.start;
         let call = |outcome, is_conflict| {
             let expected = condition.map(|last_offset| Expected { last_offset, is_conflict });
             Call::Stream(StreamCall::Append { key, number, count, expected, outcome })
         };
         let begun = self.process.recorder.begin(self.process.number, PARTITION, call(Outcome::unseen(), false));
-        let records = (number..number + count).map(|number| self.record(key, number));
+        let records = numbers.map(|number| self.record(key, number));
         let append = self.client.key(&self.topic, key_bytes(key)).append(records);
         let result = if let Some(last_offset) = condition { append.if_last(last_offset) } else { append }.await;
         let is_conflict = result.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::EndOffsetMismatch));

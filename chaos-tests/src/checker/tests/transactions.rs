@@ -6,7 +6,8 @@ use crate::history::{Call, Ending, LedgerCall, Operation, Outcome, PartitionKey,
 /// The time of the final reads.
 const LATE: u64 = 1_000;
 
-fn at(process: u32, index: u32, (invoked_ns, completed_ns): (u64, u64), call: LedgerCall) -> Operation {
+fn at(process: u32, index: u32, time_ns: std::ops::RangeInclusive<u64>, call: LedgerCall) -> Operation {
+    let (invoked_ns, completed_ns) = time_ns.into_inner();
     Operation {
         process,
         partition: PartitionKey { topic: 4, index },
@@ -28,19 +29,19 @@ fn transaction(process: u32, inputs: &[u32], ending: Ending) -> Operation {
     let inputs = inputs.iter().map(|writer| (0, record(*writer, 0))).collect();
     let commit_invoked_ns = (!matches!(ending, Ending::Aborted(_))).then_some(began + 5);
     let call = Transacted { id: process, inputs, writes, commit_invoked_ns, ending };
-    at(process, 0, (began, began + 8), LedgerCall::Transaction(call))
+    at(process, 0, began..=began + 8, LedgerCall::Transaction(call))
 }
 
 fn range(index: u32, time: u64, is_committed: bool, writers: &[u32], position: u64) -> Operation {
     let reads = writers.iter().map(|writer| record(*writer, index)).collect();
     let end = (time == LATE).then_some(9);
-    at(100, index, (time, time), LedgerCall::Range { is_committed, from: 0, reads, position, end })
+    at(100, index, time..=time, LedgerCall::Range { is_committed, from: 0, reads, position, end })
 }
 
 /// Transactions 1 and 3 commit, 2 aborts, 4 is rejected, and 5 and 6 are unknown. The final reads return these.
 fn history(visible: [&[u32]; 2], committed: u64) -> Vec<Operation> {
     let mut history: Vec<_> =
-        (0..2).map(|index| at(0, index, (0, 0), LedgerCall::Create { is_compacted: false })).collect();
+        (0..2).map(|index| at(0, index, 0..=0, LedgerCall::Create { is_compacted: false })).collect();
     history.extend([
         transaction(1, &[], Ending::Committed),
         transaction(2, &[1], Ending::Aborted(String::new())),
@@ -50,7 +51,7 @@ fn history(visible: [&[u32]; 2], committed: u64) -> Vec<Operation> {
         transaction(6, &[], Ending::Unknown(String::new())),
         range(0, LATE, true, visible[0], 9),
         range(1, LATE, true, visible[1], 9),
-        at(100, 0, (LATE, LATE), LedgerCall::Committed { offset: committed }),
+        at(100, 0, LATE..=LATE, LedgerCall::Committed { offset: committed }),
     ]);
     history
 }
@@ -90,7 +91,7 @@ fn a_reader_that_skips_a_record_or_stops_early_is_found() {
     expect(history(VISIBLE, 3), &[range(0, 99, true, &[1, 3], 6)], &[LostWrite]);
     expect(history(VISIBLE, 3), &[range(0, 99, false, &[1, 3], 4)], &[LostWrite]);
     expect(history(VISIBLE, 3), &[range(0, LATE, true, &[1], 2)], &[StuckReader]);
-    let compacted = at(0, 0, (0, 0), LedgerCall::Create { is_compacted: true });
+    let compacted = at(0, 0, 0..=0, LedgerCall::Create { is_compacted: true });
     expect([vec![compacted], history(VISIBLE, 3)].concat(), &[range(0, 99, false, &[1, 3], 4)], &[]);
 }
 
@@ -121,13 +122,13 @@ fn offsets_that_disagree_with_the_outputs_are_found() {
 #[test]
 fn a_transaction_that_is_open_after_its_commit_or_at_the_end_is_found() {
     let open = |time, first_offsets: &[u64], stable, end| {
-        [at(100, 0, (time, time), LedgerCall::Open { first_offsets: first_offsets.to_vec(), stable, end })]
+        [at(100, 0, time..=time, LedgerCall::Open { first_offsets: first_offsets.to_vec(), stable, end })]
     };
     expect(history(VISIBLE, 3), &open(37, &[3], 3, 4), &[]);
     expect(history(VISIBLE, 3), &open(39, &[3], 3, 4), &[StaleEnd]);
     expect(history(VISIBLE, 3), &open(39, &[], 3, 3), &[StaleEnd]);
     expect(history(VISIBLE, 3), &open(37, &[3], 4, 4), &[StaleEnd]);
-    let hangs = at(100, 0, (LATE, LATE), LedgerCall::Settle { outcome: Outcome::Fail("open".to_owned()) });
+    let hangs = at(100, 0, LATE..=LATE, LedgerCall::Settle { outcome: Outcome::Fail("open".to_owned()) });
     expect(history(VISIBLE, 3), &[hangs], &[HangingTransaction]);
 }
 

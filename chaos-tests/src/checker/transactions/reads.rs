@@ -1,7 +1,7 @@
 //! Checks each read separately: `aborted-read`, `open-read`, `lost-write`, `stale-end`, `stuck-reader`, and the
 //! offsets.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, ops::Range};
 
 use super::ledger::Ledger;
 use crate::{
@@ -18,7 +18,7 @@ pub(super) fn judge(ledger: &Ledger<'_>, findings: &mut Findings) {
         match call {
             LedgerCall::Range { is_committed, from, reads, position, end } => {
                 reads.iter().for_each(|read| judge.record(*read, *is_committed));
-                judge.range(reads, (*from, *position), *is_committed);
+                judge.range(reads, *from..*position, *is_committed);
                 if let Some(end) = end.filter(|end| position < end) {
                     let detail = || format!("a consumer stays at offset {position}, but the end offset is {end}");
                     judge.add(AnomalyKind::StuckReader, *position, detail);
@@ -43,7 +43,8 @@ impl Judge<'_> {
         self.findings.add_of(process, kind, (partition, offset), detail);
     }
 
-    fn record(&mut self, (offset, value): Read, is_committed: bool) {
+    fn record(&mut self, read: Read, is_committed: bool) {
+        let (offset, value) = read;
         let ledger = self.ledger;
         let index = self.operation.partition.index;
         let sent = value.and_then(|value| ledger.sent.get(&value)).filter(|sent| sent.index == index);
@@ -64,7 +65,7 @@ impl Judge<'_> {
     }
 
     /// A reader skips no committed record. Without compaction, one of uncommitted records skips none at all.
-    fn range(&mut self, reads: &[Read], (from, position): (u64, u64), is_committed: bool) {
+    fn range(&mut self, reads: &[Read], offsets: Range<u64>, is_committed: bool) {
         for pair in reads.windows(2).filter(|pair| pair[0].0 >= pair[1].0) {
             let before = pair[0].0;
             let offset = pair[1].0;
@@ -73,7 +74,7 @@ impl Judge<'_> {
         let ledger = self.ledger;
         let read = BTreeSet::from_iter(reads);
         let has_all = !is_committed && !ledger.is_compacted;
-        for (offset, value, transaction) in ledger.between(self.operation.partition.index, from, position) {
+        for (offset, value, transaction) in ledger.between(self.operation.partition.index, offsets.start, offsets.end) {
             if (has_all || transaction.has_committed()) && !read.contains(&(offset, Some(value))) {
                 let detail = || format!("{value} is missing at offset {offset}; it belongs to {transaction}");
                 self.add(AnomalyKind::LostWrite, offset, detail);

@@ -113,7 +113,7 @@ impl Node {
     /// A node that is not running yet and keeps all files below `directory`.
     #[must_use]
     pub fn new(kind: NodeKind, directory: &Path, ports: (u16, u16), way_in: WayIn) -> Self {
-        Self::on_links(kind, directory, ports, way_in, (1, &Arc::default()))
+        Self::on_links(kind, directory, ports, way_in, 1, &Arc::default())
     }
 
     /// Like [`new`](Self::new). A simulated node has this number on these links.
@@ -123,7 +123,8 @@ impl Node {
         directory: &Path,
         ports: (u16, u16),
         way_in: WayIn,
-        (number, links): (u64, &Arc<Links>),
+        number: u64,
+        links: &Arc<Links>,
     ) -> Self {
         let (client_port, peer_port) = ports;
         let data_dir = directory.join("data");

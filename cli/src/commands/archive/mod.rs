@@ -18,7 +18,7 @@ use crate::args;
 use crate::context::Context;
 use crate::error::{Failure, warn};
 use crate::output::{View, count, fields, milliseconds, or_dash};
-use crate::progress::Display;
+use crate::progress::{Display, Extent};
 pub(crate) use restores::{PlanView, wait_for_restores};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -104,7 +104,7 @@ async fn follow(
             return Err(Failure::message(format!("stopped waiting: {left}, see `quorate archive status`")));
         }
         if began.elapsed() >= QUIET_TIME {
-            display.update("", (0, 0), Some((left.clone(), json!({ "waiting": left }))));
+            display.update("", Extent::default(), Some((left.clone(), json!({ "waiting": left }))));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -146,13 +146,14 @@ pub(crate) async fn enable(
     keep: Option<Duration>,
 ) -> Result<ArchiveStatus, Failure> {
     let status = ask(context, client, ArchiveRequest::Status).await?;
-    let current = status.schedule.or(status.former_schedule).unwrap_or((INTERVAL_DEFAULT, KEEP_DEFAULT));
-    let interval = interval.unwrap_or(current.0);
-    let keep = keep.unwrap_or(current.1);
+    let (current_interval, current_keep) =
+        status.schedule.or(status.former_schedule).unwrap_or((INTERVAL_DEFAULT, KEEP_DEFAULT));
+    let interval = interval.unwrap_or(current_interval);
+    let keep = keep.unwrap_or(current_keep);
     let enabled = ask(context, client, ArchiveRequest::Enable { interval, keep }).await?;
-    if keep < current.1 && status.schedule.or(status.former_schedule).is_some() {
-        let [before, after, grace] =
-            [current.1, keep, current.1.min(Duration::from_millis(DAY_MS))].map(|time| lasting(milliseconds(time)));
+    if keep < current_keep && status.schedule.or(status.former_schedule).is_some() {
+        let [before, after, grace] = [current_keep, keep, current_keep.min(Duration::from_millis(DAY_MS))]
+            .map(|time| lasting(milliseconds(time)));
         warn(&format!(
             "the keep time is now {after} instead of {before}; points that are already older are deleted in {grace}, \
              unless you raise --keep again"

@@ -9,7 +9,12 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::{POLL_INTERVAL, QUIET_TIME, ask};
-use crate::{context::Context, error::Failure, output::View, progress::Display};
+use crate::{
+    context::Context,
+    error::Failure,
+    output::View,
+    progress::{Display, Extent},
+};
 
 /// The interval between checks whether a restore fails.
 const FAILURE_TIME: Duration = Duration::from_secs(5);
@@ -59,7 +64,9 @@ async fn show_progress(
     loop {
         let status = ask(context, client, ArchiveRequest::Status).await?;
         let restores = status.restores.iter().filter(|(name, ..)| topic.is_none_or(|topic| name == topic));
-        let counts = restores.map(|(_, available, all)| (*available, *all)).reduce(|a, b| (a.0 + b.0, a.1 + b.1));
+        let counts = restores
+            .map(|(_, available, all)| (*available, *all))
+            .reduce(|(available_sum, all_sum), (available, all)| (available_sum + available, all_sum + all));
         let Some(left) = counts.map(|(available, all)| format!("{available} of {all} partitions are restored")) else {
             return Ok(());
         };
@@ -76,7 +83,7 @@ async fn show_progress(
             };
             display.update(
                 &left,
-                (done, total),
+                Extent { done, total },
                 Some((line, json!({ "waiting": left, "bytes_done": done, "bytes_total": total }))),
             );
         }

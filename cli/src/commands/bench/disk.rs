@@ -69,7 +69,7 @@ pub(crate) async fn run(context: &Context, args: DiskArgs) -> Result<(), Failure
         let stop = Arc::clone(&stop);
         let DiskArgs { dir, files, seconds, growing, .. } = args;
         let blocks = if growing { Blocks::Reserved } else { Blocks::Written };
-        move || disk_files::write_and_sync(&dir, files, (step, blocks), Duration::from_secs(seconds), &stop)
+        move || disk_files::write_and_sync(&dir, files, step, blocks, Duration::from_secs(seconds), &stop)
     });
     let stopped = |error| Failure::message(format!("the measurement stopped, {error}"));
     let (measured, took) = tokio::select! {

@@ -40,7 +40,8 @@ struct DiskFile {
 pub(super) fn write_and_sync(
     dir: &Path,
     files: u32,
-    (step, blocks): (usize, Blocks),
+    step: usize,
+    blocks: Blocks,
     time: Duration,
     stop: &AtomicBool,
 ) -> Result<(Measured, Duration), Failure> {
@@ -153,8 +154,7 @@ mod tests {
             (5_000, Blocks::Reserved, short),
             (FILE_BYTES / 2, Blocks::Reserved, short),
         ] {
-            let (measured, took) =
-                write_and_sync(dir.path(), 2, (step, blocks), time, &AtomicBool::new(false)).unwrap();
+            let (measured, took) = write_and_sync(dir.path(), 2, step, blocks, time, &AtomicBool::new(false)).unwrap();
             assert!(measured.latencies.len() >= 2 && !took.is_zero(), "{measured:?} {took:?}");
             assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
         }
@@ -165,7 +165,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let began = Instant::now();
         let (measured, _) =
-            write_and_sync(dir.path(), 1, (4096, Blocks::Written), Duration::from_secs(600), &AtomicBool::new(true))
+            write_and_sync(dir.path(), 1, 4096, Blocks::Written, Duration::from_secs(600), &AtomicBool::new(true))
                 .unwrap();
         assert_eq!(measured.latencies.len(), 0);
         assert!(began.elapsed() < Duration::from_secs(60));
@@ -176,7 +176,8 @@ mod tests {
         let failure = write_and_sync(
             Path::new("/nonexistent"),
             1,
-            (4096, Blocks::Written),
+            4096,
+            Blocks::Written,
             Duration::ZERO,
             &AtomicBool::new(false),
         )

@@ -27,14 +27,23 @@ pub(super) struct KeyRead {
     timestamps: Option<std::ops::Range<i64>>,
 }
 
+/// The positions between which a key is read.
+pub(super) struct Bounds {
+    pub(super) from: From,
+    pub(super) until: Option<From>,
+    /// The kind of time that they refer to.
+    pub(super) by: TimeKind,
+}
+
 /// Returns a reader of the key between two positions.
 pub(super) async fn open(
     context: &Context,
     client: &Client,
     topic: &TopicInfo,
     key: Vec<u8>,
-    (from, until, by): (From, Option<From>, TimeKind),
+    bounds: Bounds,
 ) -> Result<KeyRead, Failure> {
+    let Bounds { from, until, by } = bounds;
     let partition = partition_of_key(&key, topic.config.partitions);
     let look_up = |query| {
         context.within(

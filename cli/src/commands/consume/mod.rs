@@ -156,7 +156,8 @@ pub(crate) async fn run(context: &Context, mut args: ConsumeArgs) -> Result<(), 
         if args.until.is_some() && args.follow {
             return Err(Failure::Usage("--key cannot be combined with both --until and --follow, omit one".to_owned()));
         }
-        let records = key::open(context, &client, &info, key.into_vec(), (args.from, args.until, by)).await?;
+        let bounds = key::Bounds { from: args.from, until: args.until, by };
+        let records = key::open(context, &client, &info, key.into_vec(), bounds).await?;
         let mut writer = RecordWriter::new(topic.to_string(), format, args.null.as_deref(), args.count)?;
         writer.select(search, args.follow);
         let written = unless_closed(key::print(&client, records, &mut writer, args.follow)).await;

@@ -39,8 +39,9 @@ pub(super) struct Worker<'a> {
     member: GroupConsumer,
     /// The offsets that the group must reach without `--follow`.
     ends: BTreeMap<PartitionId, u64>,
-    /// The number of offsets before them, and the time at which it last changed.
-    left: (u64, Instant),
+    /// The number of offsets before them.
+    left: u64,
+    left_changed_at: Instant,
     /// The size limit of the next transaction. It shrinks if they time out, as under a quota.
     round_bytes: usize,
     /// The first of the current transient failures. Later ones may only be its consequences.
@@ -71,7 +72,8 @@ impl<'a> Worker<'a> {
             producer,
             member,
             ends,
-            left: (0, Instant::now()),
+            left: 0,
+            left_changed_at: Instant::now(),
             round_bytes: ROUND_BYTES,
             cause: None,
             totals: Counts::default(),
@@ -112,7 +114,10 @@ impl<'a> Worker<'a> {
             };
             match is_done {
                 Ok(true) => return Ok(()),
-                Ok(false) if has_records || failed_at.elapsed() > QUIET_TIME => (failures, self.cause) = (0, None),
+                Ok(false) if has_records || failed_at.elapsed() > QUIET_TIME => {
+                    failures = 0;
+                    self.cause = None;
+                }
                 Ok(false) => {}
                 Err(failure) if failure.is_retryable() && failures < FAILURES_MAX => {
                     warn(&format!("{failure}; retrying"));
@@ -221,9 +226,12 @@ impl<'a> Worker<'a> {
         // A member may have to halve a batch on which its command hangs, and to try a sample of its records.
         let runs = args.batch_records.ilog2() + 2 + if args.dead_letter.is_some() { SAMPLE_RECORDS as u32 } else { 0 };
         let runs = if args.command.is_empty() { 1 } else { runs };
-        if left != self.left.0 {
-            self.left = (left, Instant::now());
-        } else if left > 0 && self.left.1.elapsed() > timeout + args.transaction_timeout + runs * args.command_timeout {
+        if left != self.left {
+            self.left = left;
+            self.left_changed_at = Instant::now();
+        } else if left > 0
+            && self.left_changed_at.elapsed() > timeout + args.transaction_timeout + runs * args.command_timeout
+        {
             if let Some(cause) = &self.cause {
                 return Err(Failure::message(format!("the group makes no progress: {cause}")));
             }

@@ -7,7 +7,7 @@ use bytesize::ByteSize;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::task::AbortHandle;
 
-use super::tracker::Progress;
+use super::tracker::{Progress, Totals};
 use crate::output::{Format, count};
 
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -31,7 +31,7 @@ impl Meter {
         let shown = bar.clone();
         let task = tokio::spawn(async move {
             let mut at = Instant::now();
-            let mut before = (0, 0);
+            let mut before = Totals::default();
             loop {
                 tokio::time::sleep(INTERVAL).await;
                 let now = progress.acknowledged();
@@ -51,11 +51,11 @@ impl Drop for Meter {
     }
 }
 
-fn line(now: (u64, u64), before: (u64, u64), took: Duration) -> String {
+fn line(now: Totals, before: Totals, took: Duration) -> String {
     let per_second = |part: u64| (part as f64 / took.as_secs_f64().max(f64::EPSILON)) as u64;
-    let records = per_second(now.0 - before.0);
-    let bytes = per_second(now.1 - before.1);
-    format!("{} acknowledged, {records}/s, {}/s", count(now.0, "record"), ByteSize(bytes))
+    let records = per_second(now.records - before.records);
+    let bytes = per_second(now.bytes - before.bytes);
+    format!("{} acknowledged, {records}/s, {}/s", count(now.records, "record"), ByteSize(bytes))
 }
 
 #[cfg(test)]
@@ -64,7 +64,9 @@ mod tests {
 
     #[test]
     fn the_line_tells_all_so_far_and_the_rate_of_now() {
-        let told = line((1_500, 3 << 20), (500, 1 << 20), Duration::from_millis(500));
+        let now = Totals { records: 1_500, bytes: 3 << 20 };
+        let before = Totals { records: 500, bytes: 1 << 20 };
+        let told = line(now, before, Duration::from_millis(500));
         assert_eq!(told, "1500 records acknowledged, 2000/s, 4.0 MiB/s");
     }
 }

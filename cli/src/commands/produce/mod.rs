@@ -255,7 +255,7 @@ pub(crate) async fn run(context: &Context, mut args: ProduceArgs) -> Result<(), 
     if ended.is_ok() && summary.failure.is_none() {
         records.parser.remarks().iter().for_each(|remark| warn(remark));
     }
-    report(&context, &args.topic.topic, (began, began_at), summary, ended)
+    report(&context, &args.topic.topic, began, began_at, summary, ended)
 }
 
 /// After the first signal the command still waits for the outcome of the records; the second one ends that wait. A
@@ -307,7 +307,8 @@ fn payload_bytes(record: &Record) -> u64 {
 fn report(
     context: &Context,
     topic: &TopicName,
-    (began, began_at): (Instant, SystemTime),
+    began: Instant,
+    began_at: SystemTime,
     mut summary: Summary,
     ended: Result<(), Failure>,
 ) -> Result<(), Failure> {

@@ -48,7 +48,10 @@ impl Records {
             if line.is_none() {
                 match self.input.next().await? {
                     Some(chunk) => self.lines.push(chunk),
-                    None => (line, self.is_ended) = (self.lines.finish(), true),
+                    None => {
+                        line = self.lines.finish();
+                        self.is_ended = true;
+                    }
                 }
             }
             match line.map_or(Ok(None), |line| self.parser.record(line)) {

@@ -27,6 +27,13 @@ pub(super) struct Slot<'a> {
     progress: &'a Progress,
 }
 
+/// The number of acknowledged records, and their size.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Totals {
+    pub(super) records: u64,
+    pub(super) bytes: u64,
+}
+
 /// The counts so far.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Progress(Arc<Mutex<Summary>>);
@@ -100,9 +107,9 @@ impl Progress {
     }
 
     /// Acknowledged records, and their bytes.
-    pub(super) fn acknowledged(&self) -> (u64, u64) {
+    pub(super) fn acknowledged(&self) -> Totals {
         let summary = self.lock();
-        (summary.records, summary.bytes)
+        Totals { records: summary.records, bytes: summary.bytes }
     }
 }
 

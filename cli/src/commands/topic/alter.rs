@@ -146,13 +146,9 @@ pub(crate) async fn run(context: &Context, args: AlterArgs) -> Result<(), Failur
         ));
     }
     context.show(&altered)?;
-    options::explain(
-        &context,
-        &after,
-        &options,
-        &changes,
-        (args.retention_time.is_some(), args.retention_size.is_some()),
-    );
+    let flags =
+        options::RetentionFlags { has_time: args.retention_time.is_some(), has_size: args.retention_size.is_some() };
+    options::explain(&context, &after, &options, &changes, flags);
     Ok(())
 }
 

@@ -15,7 +15,7 @@ use crate::context::{Context, TIMEOUT_DEFAULT};
 use crate::error::{Failure, warn};
 use crate::interrupt::interrupted;
 use crate::output::{View, count, nodes};
-use crate::progress::Display;
+use crate::progress::{Display, Extent};
 
 /// The default of `--timeout` with `--wait`.
 const WAIT_DEFAULT: Duration = Duration::from_secs(3_600);
@@ -130,10 +130,12 @@ async fn wait(context: &Context, name: &TopicName, job: &CompactionJob) -> Resul
                 Err(error) => return Err(error.into()),
             }
             let passes = views.iter().filter_map(|view| view.compaction.pass);
-            let (read, total) = passes.fold((0, 0), |sum, pass| (sum.0 + pass.read_bytes, sum.1 + pass.total_bytes));
+            let read: u64 = passes.clone().map(|pass| pass.read_bytes).sum();
+            let total: u64 = passes.map(|pass| pass.total_bytes).sum();
             let json = json!({ "waiting": state, "bytes_done": read, "bytes_total": total });
             let percent = (read * 100).checked_div(total).map(|percent| format!("; running passes at {percent}%"));
-            display.update(&state, (read, total), Some((format!("{state}{}", percent.unwrap_or_default()), json)));
+            let line = format!("{state}{}", percent.unwrap_or_default());
+            display.update(&state, Extent { done: read, total }, Some((line, json)));
             sleep(POLL_INTERVAL).await;
         }
     };

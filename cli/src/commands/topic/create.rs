@@ -100,7 +100,7 @@ pub(crate) async fn run(context: &Context, args: CreateArgs) -> Result<(), Failu
         warn(&format!("topic {name} was created, but has {leaderless} without a leader"));
     }
     context.show(&created)?;
-    options::explain(context, &info, &options, &changes, (has_time, has_size));
+    options::explain(context, &info, &options, &changes, options::RetentionFlags { has_time, has_size });
     Ok(())
 }
 

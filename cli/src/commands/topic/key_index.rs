@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::context::Context;
 use crate::error::Failure;
 use crate::output::{Columns, or_dash};
-use crate::progress::Display;
+use crate::progress::{Display, Extent};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The time to wait for the leaders of all partitions.
@@ -86,7 +86,8 @@ pub(super) async fn wait(context: &Context, client: &Client, topic: &TopicInfo, 
             let (end, unindexed) = left[partition as usize].get_or_insert((state.end_offset, 0));
             *unindexed = end.saturating_sub(state.indexed_to);
         }
-        let (total, unindexed) = left.iter().flatten().fold((0, 0), |sum, of| (sum.0 + of.0, sum.1 + of.1));
+        let total: u64 = left.iter().flatten().map(|(end, _)| end).sum();
+        let unindexed: u64 = left.iter().flatten().map(|(_, unindexed)| unindexed).sum();
         if unindexed == 0 && !left.contains(&None) {
             return Ok(());
         }
@@ -99,7 +100,7 @@ pub(super) async fn wait(context: &Context, client: &Client, topic: &TopicInfo, 
             )));
         }
         let line = (state, json!({ "waiting": "indexing keys", "records_left": unindexed }));
-        display.update("indexing keys", (total - unindexed, total), Some(line));
+        display.update("indexing keys", Extent { done: total - unindexed, total }, Some(line));
         sleep(POLL_INTERVAL).await;
     }
 }

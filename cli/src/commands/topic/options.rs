@@ -52,16 +52,24 @@ pub(super) fn policy_suffix(options: &BTreeMap<String, String>) -> String {
         + flag(REMOTE_STORAGE_ENABLE, ", tiered")
 }
 
-/// Warns of contradictory settings, and says what the topic deletes. `time` and `size` are true if the command had that
-/// retention flag.
+/// The retention flags that a command was given.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RetentionFlags {
+    pub(super) has_time: bool,
+    pub(super) has_size: bool,
+}
+
+/// Warns of contradictory settings, and says what the topic deletes.
 pub(super) fn explain(
     context: &Context,
     topic: &TopicInfo,
     options: &TopicOptions,
     changes: &TopicOptionChanges,
-    (time, size): (bool, bool),
+    flags: RetentionFlags,
 ) {
-    let is_given = |name: &str| changes.sets(name) || time && name == RETENTION_MS || size && name == RETENTION_BYTES;
+    let is_given = |name: &str| {
+        changes.sets(name) || flags.has_time && name == RETENTION_MS || flags.has_size && name == RETENTION_BYTES
+    };
     options.contradictions(&topic.name, &topic.config, is_given).iter().for_each(|warning| warn(warning));
     if context.format == Format::Table && !topic.name.has_coordinators() {
         note(&options.describe_deletion(&topic.name, &topic.config));

@@ -231,7 +231,7 @@ mod tests {
         let range = |partition: u32, length: u64| match (from, walk) {
             (None, _) => 0..length,
             (Some(places), _) => {
-                let place = places.iter().find(|place| place.0 == partition).map(|place| place.1);
+                let place = places.iter().find(|(index, _)| *index == partition).map(|(_, place)| *place);
                 if walk == Walk::Back { 0..place.unwrap_or(0) } else { place.unwrap_or(length)..length }
             }
         };

@@ -94,7 +94,7 @@ impl Plan {
             (Begin::Older(cursor), _) => {
                 let before = |&(partition, offset)| Some(lane(partition, start(topic, partition)?..offset));
                 let (silent, placed): (Vec<_>, Vec<_>) =
-                    cursor.places.iter().copied().partition(|place| place.1 == END_UNKNOWN);
+                    cursor.places.iter().copied().partition(|(_, place)| *place == END_UNKNOWN);
                 let starts: Offsets = silent
                     .iter()
                     .filter_map(|&(partition, _)| Some((partition, Ok(start(topic, partition)?))))

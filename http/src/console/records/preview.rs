@@ -32,23 +32,34 @@ enum Shown {
     Bytes(Vec<u8>),
 }
 
+/// The ends at which an excerpt is truncated.
+#[derive(Clone, Copy, Debug)]
+struct IsCut {
+    before: bool,
+    after: bool,
+}
+
 impl Preview {
     /// Creates a preview. `hit` is the range of the match, or empty if there is none.
     pub(super) fn of(bytes: &[u8], hit: Range<usize>) -> Self {
         let start = if hit.end > TEXT_BYTES { hit.start.saturating_sub(BEFORE_BYTES) } else { 0 };
         let end = bytes.len().min(start + TEXT_BYTES);
-        let is_cut = (start > 0, end < bytes.len());
+        let is_cut = IsCut { before: start > 0, after: end < bytes.len() };
         match text(&bytes[start..end], is_cut) {
             Some((skipped, text)) => {
                 let start = start + skipped;
                 let inside = |at: usize| text.floor_char_boundary(at.saturating_sub(start).min(text.len()));
                 let marked = inside(hit.start)..inside(hit.end);
-                Self { shown: Shown::Text(text.to_owned(), marked), is_cut_before: is_cut.0, is_cut_after: is_cut.1 }
+                Self {
+                    shown: Shown::Text(text.to_owned(), marked),
+                    is_cut_before: is_cut.before,
+                    is_cut_after: is_cut.after,
+                }
             }
             None => {
                 let end = bytes.len().min(start + HEX_BYTES);
                 let shown = Shown::Bytes(bytes[start..end].to_vec());
-                Self { shown, is_cut_before: is_cut.0, is_cut_after: end < bytes.len() }
+                Self { shown, is_cut_before: is_cut.before, is_cut_after: end < bytes.len() }
             }
         }
     }
@@ -96,10 +107,10 @@ impl Preview {
 }
 
 /// Returns the number of leading bytes skipped, and the text without partial characters at its truncated ends.
-fn text(bytes: &[u8], (is_cut_before, is_cut_after): (bool, bool)) -> Option<(usize, &str)> {
+fn text(bytes: &[u8], is_cut: IsCut) -> Option<(usize, &str)> {
     const CHARACTER_BYTES_MAX: usize = 4;
     let is_rest = |byte: &u8| byte & 0b1100_0000 == 0b1000_0000;
-    let skipped = if is_cut_before {
+    let skipped = if is_cut.before {
         bytes.iter().take(CHARACTER_BYTES_MAX - 1).take_while(|byte| is_rest(byte)).count()
     } else {
         0
@@ -108,7 +119,7 @@ fn text(bytes: &[u8], (is_cut_before, is_cut_after): (bool, bool)) -> Option<(us
     match str::from_utf8(bytes) {
         Ok(text) => Some((skipped, text)),
         // Only the last character is incomplete.
-        Err(error) if is_cut_after && error.error_len().is_none() => {
+        Err(error) if is_cut.after && error.error_len().is_none() => {
             str::from_utf8(&bytes[..error.valid_up_to()]).ok().map(|text| (skipped, text))
         }
         Err(_) => None,

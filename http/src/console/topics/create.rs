@@ -43,8 +43,7 @@ async fn defaults(caller: &Caller) -> Result<TopicConfig, Problem> {
 async fn create(caller: &Caller, fields: &Fields, defaults: &TopicConfig) -> Result<String, String> {
     let name = TopicName::parse(fields.get("name")).map_err(|error| error.to_string())?;
     let changes = options::read(fields)?;
-    let (config, options) =
-        options::result((defaults, TopicOptions::EMPTY), &config::read(fields, defaults)?, &changes)?;
+    let (config, options) = options::result(defaults, TopicOptions::EMPTY, &config::read(fields, defaults)?, &changes)?;
     // The settings show the warnings, and the retention limits that the topic has got instead of those in the form.
     let has_warnings = size_limit_warning(&name, &config, &options).is_some()
         || !options.contradictions(&name, &config, |name| changes.sets(name)).is_empty();

@@ -47,7 +47,8 @@ fn lines(field: &str) -> Result<BTreeSet<(&str, &str)>, String> {
 /// Returns the configuration and the options that result from the other fields, `wanted`, and from the changes of
 /// options.
 pub(super) fn result(
-    (before, options): (&TopicConfig, &TopicOptions),
+    before: &TopicConfig,
+    options: &TopicOptions,
     wanted: &TopicConfig,
     changes: &TopicOptionChanges,
 ) -> Result<(TopicConfig, TopicOptions), String> {

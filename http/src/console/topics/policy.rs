@@ -10,13 +10,19 @@ const FIELD: &str = "cleanup_policy";
 /// The hidden field with the policy that the form showed at first.
 const ORIGINAL: &str = "was_cleanup_policy";
 
-/// The values of `cleanup.policy`, and their labels.
-const DELETE: (&str, &str) = ("delete", "Delete");
-const COMPACT: (&str, &str) = ("compact", "Compact");
-const BOTH: (&str, &str) = ("compact,delete", "Compact and delete");
-const NEITHER: (&str, &str) = ("", "Keep all records");
+/// A value of `cleanup.policy`, and its label.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Policy {
+    value: &'static str,
+    label: &'static str,
+}
 
-fn of(options: &TopicOptions) -> (&'static str, &'static str) {
+const DELETE: Policy = Policy { value: "delete", label: "Delete" };
+const COMPACT: Policy = Policy { value: "compact", label: "Compact" };
+const BOTH: Policy = Policy { value: "compact,delete", label: "Compact and delete" };
+const NEITHER: Policy = Policy { value: "", label: "Keep all records" };
+
+fn of(options: &TopicOptions) -> Policy {
     match (options.is_compacted(), options.has_retention()) {
         (false, true) => DELETE,
         (true, false) => COMPACT,
@@ -27,7 +33,7 @@ fn of(options: &TopicOptions) -> (&'static str, &'static str) {
 
 /// Returns the name of a topic's policy.
 pub(super) fn label(options: &TopicOptions) -> &'static str {
-    of(options).1
+    of(options).label
 }
 
 /// Describes briefly which records a topic keeps.
@@ -48,13 +54,14 @@ pub(super) fn read(fields: &Fields) -> Option<&str> {
 /// Renders the field with the submitted policy, or else the current one.
 pub(super) fn input(fields: &Fields, options: &TopicOptions) -> Markup {
     let current = of(options);
-    let selected = fields.raw(FIELD).unwrap_or(current.0);
+    let offered = [DELETE, COMPACT, BOTH].into_iter().chain((current == NEITHER).then_some(NEITHER));
+    let selected = fields.raw(FIELD).unwrap_or(current.value);
     html! {
-        input type="hidden" name=(ORIGINAL) value=(fields.raw(ORIGINAL).unwrap_or(current.0));
+        input type="hidden" name=(ORIGINAL) value=(fields.raw(ORIGINAL).unwrap_or(current.value));
         label {
             span { "Cleanup policy" }
             select name=(FIELD) {
-                @for (value, label) in [DELETE, COMPACT, BOTH].into_iter().chain((current == NEITHER).then_some(NEITHER)) {
+                @for Policy { value, label } in offered {
                     option value=(value) selected[value == selected] { (label) }
                 }
             }

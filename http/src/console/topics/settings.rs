@@ -41,15 +41,15 @@ async fn settings(caller: &Caller, topic: &str, fields: &Fields) -> Result<Respo
     let read = config::read(fields, &topic.config).and_then(|wanted| {
         let changes = options::read(fields)?;
         Ok((
-            options::result((&topic.config, &options), &wanted, &changes)?,
+            options::result(&topic.config, &options, &wanted, &changes)?,
             alteration(&topic.config, &wanted).options(&changes),
         ))
     });
-    let (wanted, alteration) = match read {
+    let ((wanted, wanted_options), alteration) = match read {
         Ok(read) => read,
         Err(why) => return show(Some(&why)),
     };
-    if let Some(danger) = danger(caller, (&topic, &options), &wanted, fields).await? {
+    if let Some(danger) = danger(caller, &topic, &options, &wanted, &wanted_options, fields).await? {
         // Submitting the settings form is not yet a confirmation.
         let mut confirmed = fields.clone();
         confirmed.is_posted = fields.raw("confirm_name").is_some();
@@ -87,8 +87,10 @@ fn alteration(before: &TopicConfig, wanted: &TopicConfig) -> TopicAlteration {
 /// moves the keys of a compacted topic.
 async fn danger(
     caller: &Caller,
-    (topic, options): (&TopicInfo, &TopicOptions),
-    (wanted, wanted_options): &(TopicConfig, TopicOptions),
+    topic: &TopicInfo,
+    options: &TopicOptions,
+    wanted: &TopicConfig,
+    wanted_options: &TopicOptions,
     fields: &Fields,
 ) -> Result<Option<Danger>, Problem> {
     let limits = |config: &TopicConfig, options: &TopicOptions| match options.has_retention() {

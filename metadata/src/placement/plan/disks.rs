@@ -2,7 +2,7 @@
 
 use quorate_cluster_config::{NodeId, PartitionId};
 
-use super::{Change, Planner};
+use super::{Carried, Change, Planner};
 use crate::placement::{NodeLoad, Placed};
 
 /// The share of its capacity beyond which a disk is filling up.
@@ -42,7 +42,7 @@ impl Planner<'_> {
     /// Returns the usage of a node's disk with this many more bytes, in percent, or 0 if its capacity is unknown.
     pub(super) fn usage_with(&self, node: NodeId, bytes: u64) -> u64 {
         let Some(capacity) = self.capacity(node) else { return 0 };
-        let used = u128::from(self.carried(node).1) + u128::from(bytes);
+        let used = u128::from(self.carried(node).bytes) + u128::from(bytes);
         let percent = (100 * used).checked_div(capacity.into());
         percent.and_then(|percent| percent.try_into().ok()).unwrap_or(u64::MAX)
     }
@@ -55,7 +55,7 @@ impl Planner<'_> {
     /// Returns the smallest replica that frees enough space, or else the largest one, with the target that stays
     /// emptiest.
     fn next_to_make_room(&self, from: NodeId, is_wanted: impl Fn(PartitionId) -> bool) -> Option<(usize, NodeId)> {
-        let (replicas, bytes) = self.carried(from);
+        let Carried { replicas, bytes } = self.carried(from);
         let excess = bytes.checked_sub(self.capacity(from)? / 100 * (USAGE_MAX_PERCENT - MARGIN_PERCENT))?;
         let bytes_min = bytes.checked_div(u64::from(replicas) * NEGLIGIBLE_FACTOR)?;
         let usage_max = self.usage_with(from, 0).min(100).checked_sub(MARGIN_PERCENT)?;

@@ -5,7 +5,7 @@ use quorate_cluster_config::{
 };
 use quorate_coordinator::KafkaRequest;
 use quorate_metadata::{AuditOutcome, MetadataState};
-use quorate_node_cluster::peers::shortened;
+use quorate_node_cluster::{metadata::audited_command::AuditActor, peers::shortened};
 use quorate_protocol::{ApiError, Committer, GroupRequest};
 
 use super::permissions::Access;
@@ -58,7 +58,7 @@ impl<F: FnOnce(AuditOutcome)> Drop for PendingAudit<F> {
 impl Access {
     /// Creates an event attributed to this client.
     pub(crate) fn event(&self, action: &'static str, resource: String, outcome: AuditOutcome) -> Event {
-        let (by, address) = self.audit_identity();
+        let AuditActor { by, address } = self.audit_identity();
         Event { by, address, action, resource, detail: String::new(), outcome }
     }
 

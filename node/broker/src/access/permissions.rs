@@ -14,6 +14,7 @@ use quorate_cluster_config::{
 };
 use quorate_coordinator::Requester;
 use quorate_metadata::{AuditOutcome, GroupAccess, Identity, MetadataState, Rights, TopicAccess, TopicRow};
+use quorate_node_cluster::metadata::audited_command::AuditActor;
 use quorate_protocol::{ApiError, ErrorCode};
 use tokio::sync::{Notify, futures::Notified};
 
@@ -108,11 +109,11 @@ impl Access {
     }
 
     /// Returns the client's identity and address for audit records. Both are empty if the cluster itself is acting.
-    pub(crate) fn audit_identity(&self) -> (Option<Identity>, String) {
-        let Some(from) = self.from else { return (None, String::new()) };
+    pub(crate) fn audit_identity(&self) -> AuditActor {
+        let Some(from) = self.from else { return AuditActor::CLUSTER };
         match self.identity() {
-            Identity::Owner => (Some(Identity::Owner), ADMIN_SOCKET.to_owned()),
-            identity => (Some(identity), from.to_canonical().to_string()),
+            Identity::Owner => AuditActor { by: Some(Identity::Owner), address: ADMIN_SOCKET.to_owned() },
+            identity => AuditActor { by: Some(identity), address: from.to_canonical().to_string() },
         }
     }
 

@@ -8,7 +8,10 @@ use std::{
 use quorate_archive::{Archive, ArchiveError, Archives, PointName};
 use quorate_cluster_config::{ArchiveConfig, moment};
 use quorate_metadata::{Catalog, MetadataCommand, MetadataReply, RestoreSource};
-use quorate_node_cluster::{JoinedNode, every, metadata::audited_command::with_audit_record};
+use quorate_node_cluster::{
+    JoinedNode, every,
+    metadata::audited_command::{AuditActor, with_audit_record},
+};
 use quorate_protocol::RestorePlan;
 use tokio::time::Instant;
 
@@ -153,7 +156,7 @@ async fn begin(joined: &Arc<JoinedNode>) -> Result<(), String> {
     let source = RestoreSource { cluster, round };
     let live = joined.nodes_for_new_partitions().await;
     let command = MetadataCommand::RestoreCluster { source, catalog, live };
-    let command = with_audit_record(joined, (None, String::new()), command);
+    let command = with_audit_record(joined, AuditActor::CLUSTER, command);
     if let (MetadataReply::Refused(rejection), _) =
         joined.execute(&command, Instant::now() + MAJORITY_TIMEOUT).await.map_err(text)?
     {

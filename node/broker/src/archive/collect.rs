@@ -68,7 +68,8 @@ impl ArchiveService {
         joined: &Arc<JoinedNode>,
         round: Round,
         ClusterCut { catalog, partitions, groups, mut flaw }: ClusterCut,
-        (head, renewed): (&Head, &BTreeSet<PartitionId>),
+        head: &Head,
+        renewed: &BTreeSet<PartitionId>,
     ) -> Result<(Contents, Option<String>), String> {
         let mut contents = Contents {
             repairs: round.repairs,

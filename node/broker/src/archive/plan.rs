@@ -66,7 +66,7 @@ pub(super) async fn plan(
 ) -> Result<(RestorePlan, Vec<String>), ArchiveError> {
     let names: BTreeMap<_, _> = topics.iter().map(|topic| (topic.id, &topic.name)).collect();
     let is_wanted = |partition: PartitionId| names.contains_key(&partition.topic);
-    let inventory = archives.inventory(archive, (&snapshot.contents.tracks, &snapshot.pieces), is_wanted).await?;
+    let inventory = archives.inventory(archive, &snapshot.contents.tracks, &snapshot.pieces, is_wanted).await?;
     let mut plan = RestorePlan::default();
     let mut problems = Vec::new();
     let point = snapshot.name;

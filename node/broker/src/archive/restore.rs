@@ -102,7 +102,7 @@ impl ArchiveService {
         let is_wanted = |partition| wanted.contains(&partition);
         let snapshot = archive.snapshot(point, is_wanted).await.map_err(text)?;
         let inventory = archives(joined)
-            .inventory(&archive, (&snapshot.contents.tracks, &snapshot.pieces), is_wanted)
+            .inventory(&archive, &snapshot.contents.tracks, &snapshot.pieces, is_wanted)
             .await
             .map_err(text)?;
         let needs_of = |job: &Job| inventory.get(&job.archived_as()).filter(|needs| needs.track.end.index > 0);
@@ -116,7 +116,7 @@ impl ArchiveService {
             let pieces = archive.pieces(pieces).await.map_err(text)?;
             let mut builds = Vec::new();
             for job in jobs {
-                builds.push(job.run((self, joined), &snapshot, needs_of(job), &pieces));
+                builds.push(job.run(self, joined, &snapshot, needs_of(job), &pieces));
             }
             result = stream::iter(builds)
                 .buffer_unordered(BUILT_AT_ONCE)
@@ -141,7 +141,8 @@ impl Job {
 
     async fn run(
         &self,
-        (service, joined): (&Arc<ArchiveService>, &Arc<JoinedNode>),
+        service: &Arc<ArchiveService>,
+        joined: &Arc<JoinedNode>,
         snapshot: &Snapshot,
         needs: Option<&Needs>,
         pieces: &Pieces,

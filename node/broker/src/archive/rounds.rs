@@ -26,7 +26,7 @@ use super::{
     former_topics::FormerTopics,
     head::{FULL_EVERY_POINTS, Head},
     own_archive, refresh, text,
-    upkeep::may_sweep,
+    upkeep::{UpkeepRun, may_sweep},
     upload::Round,
 };
 
@@ -160,7 +160,7 @@ impl ArchiveService {
                 rounds += 1;
                 let spread = if is_requested { Duration::ZERO } else { schedule.interval * 3 / 4 };
                 let behind_at = last_whole + schedule.interval * INTERVALS_BEHIND;
-                let mut round = pin!(self.round(joined, term, (schedule, spread), &mut head));
+                let mut round = pin!(self.round(joined, term, schedule, spread, &mut head));
                 let result = match timeout_at(behind_at.max(last_began + SLOW_ROUND), &mut round).await {
                     Ok(result) => result,
                     Err(_) => {
@@ -200,7 +200,8 @@ impl ArchiveService {
                 rounds = 0;
                 let interval = UPKEEP_INTERVAL_MAX.min(schedule.keep / 4).min(schedule.interval * FULL_EVERY_POINTS);
                 let turn = joined.clock.now_ms().unsigned_abs() / (interval.as_millis() as u64).max(1);
-                upkeep.spawn(self.clone().upkeep(joined.clone(), newest.clone(), (term, turn), !is_due));
+                let run = UpkeepRun { term, turn, is_requested: !is_due };
+                upkeep.spawn(self.clone().upkeep(joined.clone(), newest.clone(), run));
             }
 
             let wait = TICK.min(schedule.interval.saturating_sub(last_began.elapsed()));
@@ -213,7 +214,8 @@ impl ArchiveService {
         self: &Arc<Self>,
         joined: &Arc<JoinedNode>,
         term: u64,
-        (schedule, spread): (ArchiveSchedule, Duration),
+        schedule: ArchiveSchedule,
+        spread: Duration,
         head: &mut Option<Head>,
     ) -> Result<ArchivePoint, String> {
         let round = {
@@ -233,7 +235,7 @@ impl ArchiveService {
         let time_ms = joined.clock.now_ms();
         let (renewed, is_full) = head.renewals(time_ms, schedule.keep);
         let settings = Round { number: round, time_ms, repairs: head.repairs, spread };
-        let (contents, flaw) = self.collect(joined, settings, cut, (head, &renewed)).await?;
+        let (contents, flaw) = self.collect(joined, settings, cut, head, &renewed).await?;
         self.check_unknown_chains(joined, &archive, &contents, head).await?;
         // The level may have risen meanwhile, and a point must not have an older format than its pieces.
         if joined.metadata.state().tracks_backup().is_err() {
@@ -279,7 +281,9 @@ impl ArchiveService {
         let repairs = joined.metadata.state().archive().repairs;
         if head.take_if(|head| head.repairs < repairs).is_some() {
             let mut progress = self.progress.lock();
-            (progress.damage, progress.missing_point, progress.former_topics) = Default::default();
+            progress.damage.clear();
+            progress.missing_point = None;
+            progress.former_topics = FormerTopics::default();
         }
         if let Err(error) = archive.marker().await {
             // A lifecycle rule deletes the marker first, because it is the oldest object.
@@ -321,10 +325,8 @@ impl ArchiveService {
             let earlier = head.snapshot.as_ref().and_then(|previous| previous.contents.tracks.get(&partition));
             earlier.zip(contents.tracks.get(&partition)).is_none_or(|(earlier, track)| is_recovered(earlier, track))
         };
-        let inventory = archives(joined)
-            .inventory(archive, (&contents.tracks, &BTreeMap::new()), is_unknown)
-            .await
-            .map_err(text)?;
+        let inventory =
+            archives(joined).inventory(archive, &contents.tracks, &BTreeMap::new(), is_unknown).await.map_err(text)?;
         // The source of a restore must not stop the backup.
         let mut own = inventory.values().filter(|needs| needs.track.chain.origins.is_empty());
         if let Some(error) =

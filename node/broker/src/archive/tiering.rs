@@ -55,7 +55,7 @@ impl ArchiveService {
                 let GroupId::Partition(partition) = replica.raft().group_id() else { continue };
                 let options = state.topic_options(partition.topic);
                 let local = Retention { time: options.local_time(), bytes: options.local_bytes() };
-                turns.push(self.turn(&joined, (partition, replica), local, results.remove(&partition)));
+                turns.push(self.turn(&joined, partition, replica, local, results.remove(&partition)));
             }
             let turns: Vec<_> = stream::iter(turns).buffer_unordered(TIERED_AT_ONCE).collect().await;
             results = turns.into_iter().flatten().collect();
@@ -73,7 +73,8 @@ impl ArchiveService {
     async fn turn(
         &self,
         joined: &JoinedNode,
-        (partition, replica): (PartitionId, Arc<PartitionReplica>),
+        partition: PartitionId,
+        replica: Arc<PartitionReplica>,
         local: Retention,
         last: Option<Last>,
     ) -> Option<(PartitionId, Last)> {
@@ -103,7 +104,7 @@ impl ArchiveService {
         let archive = own_archive(joined)?;
         let began = Instant::now();
         let (chunks, copied) =
-            archives(joined).inherited(&archive, owner.partition, (&chain, log_start_offset)).await.map_err(text)?;
+            archives(joined).inherited(&archive, owner.partition, &chain, log_start_offset).await.map_err(text)?;
         let listed = Instant::now();
         let turn = TURN.max(began.elapsed() * 10);
         // The last copy may not have been read back.

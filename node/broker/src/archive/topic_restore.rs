@@ -215,9 +215,9 @@ impl ArchiveService {
             return (0, 0);
         }
         let responses = self.ask_all(joined, &joined.reachable_nodes(), Request::Downloads(id)).await;
-        responses.into_iter().fold((0, 0), |sum, (_, response)| match response {
-            Response::Downloads(done, all) => (sum.0 + done, sum.1 + all),
-            _ => sum,
+        responses.into_iter().fold((0, 0), |(done_sum, all_sum), (_, response)| match response {
+            Response::Downloads(done, all) => (done_sum + done, all_sum + all),
+            _ => (done_sum, all_sum),
         })
     }
 }

@@ -25,6 +25,16 @@ use super::{
 const REPORTED_MAX: usize = 16;
 const REPORT_INTERVAL: Duration = Duration::from_secs(600);
 
+/// The circumstances of one upkeep.
+pub(super) struct UpkeepRun {
+    /// The term of the metadata leader that starts it.
+    pub(super) term: u64,
+    /// Selects the objects that are read in full.
+    pub(super) turn: u64,
+    /// True if it runs before it is due.
+    pub(super) is_requested: bool,
+}
+
 /// The objects that a point needs.
 pub(super) struct Findings {
     /// The last full point up to that one.
@@ -50,19 +60,13 @@ async fn check_before(joined: &JoinedNode, archive: &Archive, newest: &Snapshot)
     let earlier = archive.snapshot(archive.point_of(newest.full.previous).await?, |_| true).await?;
     let without_chunks = earlier.pieces.keys().map(|partition| (*partition, Track::default())).collect();
     let is_unrepaired = |_| earlier.contents.repairs == newest.contents.repairs;
-    let inventory = archives(joined).inventory(archive, (&without_chunks, &earlier.pieces), is_unrepaired).await?;
+    let inventory = archives(joined).inventory(archive, &without_chunks, &earlier.pieces, is_unrepaired).await?;
     inventory.into_values().find_map(|needs| needs.pack_error).map_or(Ok(()), Err)
 }
 
 impl ArchiveService {
-    /// `turn` selects the objects that are read in full.
-    pub(super) async fn upkeep(
-        self: Arc<Self>,
-        joined: Arc<JoinedNode>,
-        newest: Snapshot,
-        (term, turn): (u64, u64),
-        is_requested: bool,
-    ) -> Findings {
+    pub(super) async fn upkeep(self: Arc<Self>, joined: Arc<JoinedNode>, newest: Snapshot, run: UpkeepRun) -> Findings {
+        let UpkeepRun { term, turn, is_requested } = run;
         let inventory = async {
             let archive = own_archive(&joined).map_err(ArchiveError::NotFound)?;
             if let Err(error) = self.sweep(&joined, &archive, &newest).await {
@@ -110,7 +114,7 @@ impl ArchiveService {
         }
         let stored = archive.snapshot(newest, |_| true).await?;
         let mut inventory =
-            archives(joined).inventory(archive, (&stored.contents.tracks, &stored.pieces), |_| true).await?;
+            archives(joined).inventory(archive, &stored.contents.tracks, &stored.pieces, |_| true).await?;
         let suspects = std::mem::take(&mut self.progress.lock().suspects);
         archive.scrub(&mut inventory, turn, &suspects).await;
         self.progress

@@ -14,7 +14,7 @@ use std::{
 
 use futures::future::join_all;
 use parking_lot::Mutex;
-use quorate_archive::{Archive, Chain, Change, Chunk, Position, Tail, Track};
+use quorate_archive::{Archive, Chain, Change, Chunk, PackName, Position, Tail, Track};
 use quorate_cluster_config::PartitionId;
 use quorate_log_engine::Frame;
 use quorate_node_cluster::JoinedNode;
@@ -344,11 +344,8 @@ impl Uploader<'_> {
         self.service.wait_for_bandwidth(self.joined, bytes).await;
         let Round { number, time_ms, .. } = self.round;
         let node = self.joined.identity.node;
-        let pieces = self
-            .archive
-            .put_pack((number, node, self.packs.fetch_add(1, Relaxed)), runs.into_values().collect())
-            .await
-            .map_err(text)?;
+        let name = PackName { round: number, node, number: self.packs.fetch_add(1, Relaxed) };
+        let pieces = self.archive.put_pack(name, runs.into_values().collect()).await.map_err(text)?;
         for ((partition, mut track), last) in tracks.into_iter().zip(pieces) {
             let first = Tail { first_round: number, first_time_ms: time_ms, count: 0, bytes: 0, last };
             let tail = track.tail.unwrap_or(first);

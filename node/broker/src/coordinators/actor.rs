@@ -185,9 +185,9 @@ impl Actor {
         let mut commits = 0;
         for job in jobs {
             let is_commit = matches!(job.request, GroupRequest::Commit { .. });
-            if let Some(decided) = self.decide(job, &topics, now_ms) {
-                commits += u64::from(is_commit && matches!(decided.1, Outcome::Known(Ok(_))));
-                responses.push(decided);
+            if let Some((responder, outcome)) = self.decide(job, &topics, now_ms) {
+                commits += u64::from(is_commit && matches!(outcome, Outcome::Known(Ok(_))));
+                responses.push((responder, outcome));
             }
         }
         for TicketedRequest { ticket, by, request } in requests {

@@ -75,6 +75,15 @@ pub(crate) fn next_event() -> u64 {
 /// A group and its committed offset in a partition.
 pub(crate) type GroupOffset = (Name, PartitionId, u64);
 
+/// A request of a Kafka client to a group coordinator.
+#[derive(Debug)]
+pub struct KafkaCall {
+    /// The sender.
+    pub by: Requester,
+    /// The request.
+    pub request: KafkaRequest,
+}
+
 /// A request in the native protocol and the channel for its response.
 struct NativeJob {
     request: GroupRequest,
@@ -171,10 +180,11 @@ impl Coordinators {
         joined: &Arc<JoinedNode>,
         _understood: KafkaBatches,
         coordinator: PartitionId,
-        (by, request): (Requester, KafkaRequest),
+        call: KafkaCall,
         claim: Option<Claim>,
         deadline: Instant,
     ) -> KafkaReply {
+        let KafkaCall { by, request } = call;
         let group = find(joined, coordinator)?;
         group.check_leader().map_err(|error| errors::of_proposal(coordinator, &error))?;
         let (responder, receiver) = oneshot::channel();

@@ -202,7 +202,8 @@ pub async fn archived_part(joined: &JoinedNode, id: PartitionId, deadline: Insta
     let replica = find(joined, id)?;
     confirmed_end(&replica, id, deadline).await?;
     let bytes = timeout_at(deadline, replica.released_bytes()).await.ok().and_then(Result::ok);
-    Ok(Tiers::new(replica.tiers().0, bytes))
+    let (first_local, _) = replica.tiers();
+    Ok(Tiers::new(first_local, bytes))
 }
 
 /// Lists the producers that a partition knows.

@@ -153,11 +153,10 @@ impl TransactionService {
         });
         let (is_group, segment_bytes) = topic.ok_or_else(|| unavailable("the topic was deleted"))?;
         if is_group {
-            let transaction = (marker.number, marker.producer_id);
             return self
                 .groups
                 .call(joined, id, deadline, move |state, now_ms, _| {
-                    state.mark(transaction, marker.commit, now_ms, next_event())
+                    state.mark(marker.number, marker.producer_id, marker.commit, now_ms, next_event())
                 })
                 .await;
         }
@@ -180,7 +179,7 @@ impl TransactionService {
         match request {
             Request::Enlist(Writer { id, adds }, producer, participant) => {
                 match self
-                    .operate(joined, (&id, Operation::Enlist { producer, participant, adds }), None, deadline)
+                    .operate(joined, &id, Operation::Enlist { producer, participant, adds }, None, deadline)
                     .await?
                 {
                     Ok(Reply::Enlisted(enlistment)) => Ok(Response::Enlisted(Ok(enlistment))),

@@ -75,7 +75,8 @@ impl TransactionService {
     pub(crate) async fn operate(
         self: &Arc<Self>,
         joined: &Arc<JoinedNode>,
-        (id, operation): (&TransactionalId, Operation),
+        id: &TransactionalId,
+        operation: Operation,
         arrival: Option<Arrival>,
         deadline: Instant,
     ) -> Result<Result<Reply, TransactionRefusal>, ApiError> {

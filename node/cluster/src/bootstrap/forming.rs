@@ -237,8 +237,9 @@ pub async fn form<E: From<FormError>>(
         match next {
             Next::Propose => {
                 let formation = Formation::new(private_only::new_cluster_id(config), &seeds);
-                let own = (address, cluster.keyring().own());
-                let keys = cluster.secrets.forming().map(|_| seed_responses::keys(&formation, own, &responses));
+                let own = cluster.keyring().own();
+                let keys =
+                    cluster.secrets.forming().map(|_| seed_responses::keys(&formation, address, own, &responses));
                 if let Err(error) = cluster.accept_formation(formation, keys).await {
                     tracing::warn!(%error, "cannot accept this node's own formation");
                 }

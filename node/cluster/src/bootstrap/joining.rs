@@ -18,7 +18,7 @@ use super::{
 use crate::{
     Cluster, JoinedNode,
     identity::{self, Identity, Origin},
-    metadata::audited_command,
+    metadata::audited_command::{self, AuditActor},
     peers::{ConnectError, Greeting, HandshakeError, Joined, PeerFailure, Purpose},
     registration::own_place,
 };
@@ -174,7 +174,7 @@ impl Cluster {
     pub(crate) async fn add(&self, command: &MetadataCommand) -> Result<Joined, PeerFailure> {
         let joined = self.joined().ok_or(PeerFailure::NotReady)?;
         // The request comes from the joining node, so there is no client to record.
-        let command = audited_command::with_audit_record(joined, (None, String::new()), command.clone());
+        let command = audited_command::with_audit_record(joined, AuditActor::CLUSTER, command.clone());
         let executed = joined.execute(&command, Instant::now() + ADMIT_TIMEOUT).await;
         match executed.map_err(|error| PeerFailure::Unknown(error.to_string()))?.0 {
             MetadataReply::NodeAdded { node, metadata_replica } => {

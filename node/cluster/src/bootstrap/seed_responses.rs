@@ -105,7 +105,8 @@ pub(super) fn next(config: &NodeConfig, seeds: &[Address], responses: &[(Address
 /// Returns the keys of the nodes in a formation: this node's own key and the verified keys of the others.
 pub(super) fn keys(
     formation: &Formation,
-    (us, own): (&Address, NodeKey),
+    us: &Address,
+    own: NodeKey,
     responses: &[(Address, SeedResponse)],
 ) -> SeedKeys {
     let proved = responses.iter().filter_map(|(seed, response)| match response {
@@ -193,6 +194,6 @@ mod tests {
         let formation = Formation::new(ClusterId(7), &[address(2), address(1)]);
         let responses = [(address(2), SeedResponse::Hello(hello(2, None, false), Some(NodeKey([2; 32]))))];
         let expected = [(NodeId(1), NodeKey([1; 32])), (NodeId(2), NodeKey([2; 32]))];
-        assert_eq!(keys(&formation, (&address(1), NodeKey([1; 32])), &responses), expected.into());
+        assert_eq!(keys(&formation, &address(1), NodeKey([1; 32]), &responses), expected.into());
     }
 }

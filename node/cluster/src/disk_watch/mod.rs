@@ -49,11 +49,14 @@ pub(crate) struct Sample {
 }
 
 /// Frees the slot of an operation, however that ends.
-struct Running<'a>(&'a DiskWatch, usize);
+struct Running<'a> {
+    watch: &'a DiskWatch,
+    slot: usize,
+}
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
-        self.0.0.lock().running[self.1] = None;
+        self.watch.0.lock().running[self.slot] = None;
     }
 }
 
@@ -66,7 +69,7 @@ impl DiskWatch {
         });
         state.running[slot] = Some(Operation { name, path, began: state.samples });
         drop(state);
-        let _running = Running(self, slot);
+        let _running = Running { watch: self, slot };
         operation()
     }
 

@@ -15,7 +15,11 @@ use super::{
     disk_balance::DiskBalance,
     holds::Outlook,
 };
-use crate::{Cluster, JoinedNode, health::fitness::Action, metadata::audited_command::with_audit_record};
+use crate::{
+    Cluster, JoinedNode,
+    health::fitness::Action,
+    metadata::audited_command::{AuditActor, with_audit_record},
+};
 
 /// The most time that one iteration adds to the waits. The other nodes only seem to be down after this one was paused.
 const STEP_MAX: Duration = Duration::from_secs(2);
@@ -65,7 +69,7 @@ impl Rebuilds {
             .filter(is_new)
             .for_each(|action| tracing::warn!(node = %action.node, "{}", action.message));
         for command in decision.commands {
-            let command = with_audit_record(joined, (None, String::new()), command);
+            let command = with_audit_record(joined, AuditActor::CLUSTER, command);
             match joined.execute(&command, Instant::now() + COMMAND_TIMEOUT).await {
                 Ok((MetadataReply::MovesStarted { count }, _)) => {
                     _ = joined.healing.counters.rebuilds.fetch_add(count.into(), Relaxed)

@@ -123,7 +123,9 @@ fn hold(joined: &JoinedNode, outlook: &Outlook<'_>, old: NodeId) -> Option<Strin
             && replica.detail.is_none()
             && outlook.fitness(replica.node).stores_records()
     };
-    joined.look_at_topics(&Arc::new(outlook.state.clone()), outlook.state.topics().map(|topic| topic.id)).1.iter().find_map(|topic| {
+    let ids = outlook.state.topics().map(|topic| topic.id);
+    let (_, topics) = joined.look_at_topics(&Arc::new(outlook.state.clone()), ids);
+    topics.iter().find_map(|topic| {
         let needs_it = |(partition, placed): &(&PartitionInfo, &Vec<_>)| {
             // A replica that is still being added follows those that are placed.
             let intact = partition.replicas.iter().take(placed.len()).filter(is_intact).count();

@@ -67,8 +67,10 @@ struct Peer {
     waiting: u32,
     /// The number of consecutive refused pings.
     refused_pings: u32,
-    /// The number of its pings since it has responded to a request of this node, and the time of the last one.
-    one_way_pings: (u32, Instant),
+    /// The number of its pings since it has responded to a request of this node.
+    one_way_pings: u32,
+    /// The time of its last ping.
+    pinged_at: Instant,
     /// True if one of its connections broke, or it refused one, since it was last heard from.
     doubted: bool,
     /// False if it is not pinged, and is trusted without that.
@@ -102,7 +104,8 @@ impl Peer {
             responses: 0,
             waiting: 0,
             refused_pings: 0,
-            one_way_pings: (0, now),
+            one_way_pings: 0,
+            pinged_at: now,
             doubted: false,
             is_watched: true,
             suspects,
@@ -179,10 +182,11 @@ impl FailureDetector {
     /// then suspect each other, as on a broken link. `responds` is true if the sender's status reports arrive.
     pub(crate) fn accepts_ping(&self, from: NodeId, responds: bool, now: Instant) -> bool {
         self.peers().get_mut(&from).is_none_or(|peer| {
-            peer.one_way_pings = (if responds { 0 } else { peer.one_way_pings.0.saturating_add(1) }, now);
+            peer.one_way_pings = if responds { 0 } else { peer.one_way_pings.saturating_add(1) };
+            peer.pinged_at = now;
             // Two overloaded nodes may ignore each other. An occasional response ends that, but is too rare to restore
             // trust.
-            peer.one_way_pings.0 <= ONE_WAY_PINGS_MAX || peer.one_way_pings.0.is_multiple_of(ONE_WAY_PINGS_MAX)
+            peer.one_way_pings <= ONE_WAY_PINGS_MAX || peer.one_way_pings.is_multiple_of(ONE_WAY_PINGS_MAX)
         })
     }
 
@@ -191,8 +195,7 @@ impl FailureDetector {
     pub(crate) fn is_behind_firewall(&self, responds: impl Fn(NodeId) -> bool, now: Instant) -> bool {
         let suspects = self.suspects();
         let peers = self.peers();
-        let is_ignored =
-            |peer: &Peer| peer.one_way_pings.0 > ONE_WAY_PINGS_MAX && now < peer.one_way_pings.1 + EXPECTED_FOR;
+        let is_ignored = |peer: &Peer| peer.one_way_pings > ONE_WAY_PINGS_MAX && now < peer.pinged_at + EXPECTED_FOR;
         let running = suspects.iter().filter(|node| responds(**node) || peers.get(node).is_some_and(is_ignored));
         2 * running.count() > peers.len()
     }
@@ -353,11 +356,14 @@ impl FailureDetector {
         match outcome {
             PingOutcome::Suspects(suspects) => {
                 peer.was_heard(now);
-                peer.one_way_pings.0 = 0;
+                peer.one_way_pings = 0;
                 drop(peers);
                 self.record_suspects(node, suspects, now);
             }
-            PingOutcome::Refused => (peer.refused_pings, peer.doubted) = (peer.refused_pings.saturating_add(1), true),
+            PingOutcome::Refused => {
+                peer.refused_pings = peer.refused_pings.saturating_add(1);
+                peer.doubted = true;
+            }
             PingOutcome::None => peer.refused_pings = 0,
         }
     }

@@ -98,13 +98,15 @@ impl Leaders {
 
 /// Transfers the leadership of partitions that other nodes should lead, until this node stops.
 pub(crate) async fn balance_leadership(joined: Arc<JoinedNode>) {
-    let mut seen = (Vec::new(), Instant::now());
+    let mut seen_eligible = Vec::new();
+    let mut eligible_since = Instant::now();
     let mut applied_ends = VecDeque::new();
     let mut preferred_before: Option<Preferred> = None;
     let mut leaders = Leaders::default();
     let mut resignation: Option<Resignation> = None;
     let mut turn = 0_usize;
-    let mut newest_topic = (None, Instant::now());
+    let mut newest_topic = None;
+    let mut newest_topic_seen_at = Instant::now();
     let mut ticks = every(INTERVAL);
     loop {
         ticks.tick().await;
@@ -114,13 +116,15 @@ pub(crate) async fn balance_leadership(joined: Arc<JoinedNode>) {
         let loads = state.loads(&joined.fittest(joined.live_nodes()));
         let eligible: Vec<NodeId> =
             loads.iter().filter(|load| load.live && load.takes_leaders).map(|load| load.node).collect();
-        if seen.0 != eligible {
-            seen = (eligible.clone(), Instant::now());
+        if seen_eligible != eligible {
+            seen_eligible = eligible.clone();
+            eligible_since = Instant::now();
         }
         if applied_ends.front() != Some(&applied_end) {
             let created_at = state.topics().map(|topic| topic.created_at).max();
-            if created_at > newest_topic.0 {
-                newest_topic = (created_at, Instant::now());
+            if created_at > newest_topic {
+                newest_topic = created_at;
+                newest_topic_seen_at = Instant::now();
             }
         }
         applied_ends.push_front(applied_end);
@@ -143,12 +147,12 @@ pub(crate) async fn balance_leadership(joined: Arc<JoinedNode>) {
         }
         if !to_lead_nothing {
             resignation = None;
-            if seen.1.elapsed() < STABLE_FOR {
+            if eligible_since.elapsed() < STABLE_FOR {
                 continue;
             }
         }
         let young_from = applied_ends.back().copied().filter(|_| !to_lead_nothing).unwrap_or(applied_end);
-        let newest_included = match newest_topic.0 {
+        let newest_included = match newest_topic {
             Some(newest) if newest >= young_from => {
                 state.topics().map(|topic| topic.created_at).filter(|created_at| *created_at < young_from).max()
             }
@@ -185,7 +189,7 @@ pub(crate) async fn balance_leadership(joined: Arc<JoinedNode>) {
         }
         let groups = state
             .topic_named(&TopicName::consumer_groups())
-            .filter(|_| newest_topic.1.elapsed() < COORDINATORS_STAY_FOR);
+            .filter(|_| newest_topic_seen_at.elapsed() < COORDINATORS_STAY_FOR);
         let staying = groups.filter(|topic| {
             joined.replicas.led_sizes().get(&topic.id).map_or(0, |size| size.partitions)
                 <= topic.partitions.len().div_ceil(preferred.eligible.len().max(1))

@@ -43,12 +43,12 @@ pub enum Election {
 
 /// Hands over the partitions that this node leads to their successors. Returns those that it no longer leads.
 pub(crate) async fn here(joined: &JoinedNode, successors: &BTreeMap<PartitionId, NodeId>) -> Vec<PartitionId> {
-    async fn hand_over((replica, to): (Arc<PartitionReplica>, ReplicaId)) -> Option<PartitionId> {
+    async fn hand_over(replica: Arc<PartitionReplica>, to: ReplicaId) -> Option<PartitionId> {
         let GroupId::Partition(partition) = replica.raft().group_id() else { return None };
         replica.raft().hand_over_if_it_keeps_up(to).await.then_some(partition)
     }
     let ready = better_led_elsewhere(joined, joined.replicas.leading().into_iter(), successors);
-    let transfers: Vec<_> = ready.into_iter().map(hand_over).collect();
+    let transfers: Vec<_> = ready.into_iter().map(|(replica, to)| hand_over(replica, to)).collect();
     let handed_over: Vec<_> = stream::iter(transfers).buffer_unordered(AT_ONCE).collect().await;
     handed_over.into_iter().flatten().collect()
 }

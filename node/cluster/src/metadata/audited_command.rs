@@ -17,15 +17,24 @@ const DETAIL_BYTES_MAX: usize = 500;
 /// The action, resource and detail of an audit record.
 type Description = (&'static str, String, String);
 
+/// The client that an audit record names.
+#[derive(Debug)]
+pub struct AuditActor {
+    /// Its identity.
+    pub by: Option<Identity>,
+    /// Its address.
+    pub address: String,
+}
+
+impl AuditActor {
+    /// The cluster itself, which has neither an identity nor an address.
+    pub const CLUSTER: Self = Self { by: None, address: String::new() };
+}
+
 /// Wraps a client's command with its audit record. Returns the command unchanged if it is not audited, or until all
 /// nodes support audit records.
-///
-/// `by` and `address` identify the client. They are empty if the cluster itself acts.
-pub fn with_audit_record(
-    joined: &JoinedNode,
-    (by, address): (Option<Identity>, String),
-    command: MetadataCommand,
-) -> MetadataCommand {
+pub fn with_audit_record(joined: &JoinedNode, actor: AuditActor, command: MetadataCommand) -> MetadataCommand {
+    let AuditActor { by, address } = actor;
     let state = joined.metadata.state();
     let words = if state.understands_records() { described(&state, &command) } else { None };
     let Some((action, resource, detail)) = words else { return command };

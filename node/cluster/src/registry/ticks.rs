@@ -18,17 +18,25 @@ const AFTER_CHANGE: u8 = 4;
 /// The per-replica state that is kept between ticks.
 #[derive(Debug)]
 pub(crate) struct Ticks {
-    /// The remaining ticks of each changed replica. Locked for a whole tick.
-    waiting: Mutex<(Due, BTreeMap<ReplicaId, u8>)>,
+    /// Locked for a whole tick.
+    waiting: Mutex<Waiting>,
     /// The high watermarks of each replica at its last tick and at the one before.
     settled: Mutex<BTreeMap<ReplicaId, [u64; 2]>>,
     /// True if the store may contain unflushed writes.
     unflushed: AtomicBool,
 }
 
+/// The replicas that wait for a tick.
+#[derive(Debug)]
+struct Waiting {
+    due: Due,
+    /// The remaining ticks of each changed replica.
+    remaining: BTreeMap<ReplicaId, u8>,
+}
+
 impl Default for Ticks {
     fn default() -> Self {
-        let waiting = Mutex::new((Due::new(Watcher::Upkeep), BTreeMap::new()));
+        let waiting = Mutex::new(Waiting { due: Due::new(Watcher::Upkeep), remaining: BTreeMap::new() });
         Self { waiting, settled: Mutex::default(), unflushed: AtomicBool::new(false) }
     }
 }
@@ -37,13 +45,13 @@ impl Replicas {
     /// Runs the once-per-second work of all replicas that have changed, then flushes the store once. Blocks.
     pub(crate) fn tick(&self, metadata: &MetadataReplica) -> Result<(), KvError> {
         let mut waiting = self.ticks().waiting.lock();
-        let (due, waiting) = &mut *waiting;
+        let Waiting { due, remaining } = &mut *waiting;
         let looks = due.take(self, Instant::now());
-        waiting.extend(looks.changed.into_iter().map(|replica| (replica, AFTER_CHANGE)));
-        looks.others.into_iter().for_each(|replica| _ = waiting.entry(replica).or_insert(1));
+        remaining.extend(looks.changed.into_iter().map(|replica| (replica, AFTER_CHANGE)));
+        looks.others.into_iter().for_each(|replica| _ = remaining.entry(replica).or_insert(1));
         // After a failed flush, as on a full disk, flush again even if nothing new was written.
         let unflushed = &self.ticks().unflushed;
-        let written = metadata.tick().and_then(|written| Ok(written | self.tick_each(waiting)?));
+        let written = metadata.tick().and_then(|written| Ok(written | self.tick_each(remaining)?));
         let written = written.inspect_err(|_| unflushed.store(true, Relaxed))?;
         if !written && !unflushed.load(Relaxed) {
             return Ok(());
@@ -56,7 +64,7 @@ impl Replicas {
     /// Runs the periodic work of all replicas, whether they have changed or not, then flushes the store once. Blocks.
     pub fn tick_all(&self, metadata: &MetadataReplica) -> Result<(), KvError> {
         let all = self.all_running();
-        self.ticks().waiting.lock().1.extend(all.iter().map(|replica| (replica.raft().id(), AFTER_CHANGE)));
+        self.ticks().waiting.lock().remaining.extend(all.iter().map(|replica| (replica.raft().id(), AFTER_CHANGE)));
         self.tick(metadata)
     }
 

@@ -50,7 +50,8 @@ impl JoinedNode {
         for replica in self.replicas.all_running().iter() {
             let GroupId::Partition(id) = replica.raft().group_id() else { continue };
             let leads = || replica.check_leader().is_ok();
-            if !topics.contains(&id.topic) || !leads() && replica.tiers().1.is_none() {
+            let has_tiered_records = || matches!(replica.tiers(), (_, Some(_)));
+            if !topics.contains(&id.topic) || !leads() && !has_tiered_records() {
                 continue;
             }
             let check = async {

@@ -59,11 +59,11 @@ fn pending_offsets_make_readers_wait_and_apply_with_the_commit_marker() {
             Err(Refusal::InTransaction(group()))
         );
     }
-    state.mark((1, PRODUCER), true, 0, 3);
+    state.mark(1, PRODUCER, true, 0, 3);
     state.commit_in_transaction(pending(no_member(), 2, 20), 0, Duration::ZERO).unwrap();
-    state.mark((1, PRODUCER), true, 0, 4);
+    state.mark(1, PRODUCER, true, 0, 4);
     assert_eq!((offset(&state), state.pending_transactions().len()), (Some(10), 1));
-    state.mark((2, PRODUCER), false, 0, 5);
+    state.mark(2, PRODUCER, false, 0, 5);
     rows.extend(state.take_changes());
     let mut state = loaded(&rows);
     assert_eq!((offset(&state), state.handle(&read, &topics, 0).is_ok()), (Some(10), true));
@@ -83,14 +83,14 @@ fn only_the_owner_of_a_partition_adds_its_offset_and_a_later_plain_commit_wins()
     state.commit_in_transaction(pending(OffsetsOf::Native(MemberId(1), epoch), 1, 10), 0, Duration::ZERO).unwrap();
     state.commit(&group(), Committer::Member { member: MemberId(1), epoch }, &[(FIRST, Some(12))], 0).unwrap();
     let mut state = loaded(&state.take_changes());
-    state.mark((1, PRODUCER), true, 0, 3);
+    state.mark(1, PRODUCER, true, 0, 3);
     assert_eq!(offset(&state), Some(12));
 }
 
 #[test]
 fn offsets_that_miss_their_aborted_transaction_do_not_join_the_next_one() {
     let mut state = CoordinatorState::default();
-    state.mark((1, PRODUCER), false, 0, 5);
+    state.mark(1, PRODUCER, false, 0, 5);
     let mut commit = |opened| {
         let enlistment = Enlistment { number: 2, is_ordered: true };
         let arrival = Arrival { opened, arrived: 7 };
@@ -109,6 +109,6 @@ fn a_recovery_lowers_pending_offsets_like_committed_ones() {
     state.commit_in_transaction(pending(no_member(), 1, 10), 100, Duration::ZERO).unwrap();
     let recovered = |kept_until, decided_at_ms| crate::Recovered { partition: FIRST, kept_until, decided_at_ms };
     state.pending.take_back(&[recovered(2, 50), recovered(6, 150)]);
-    state.mark((1, PRODUCER), true, 200, 3);
+    state.mark(1, PRODUCER, true, 200, 3);
     assert_eq!(offset(&state), Some(6));
 }

@@ -17,6 +17,13 @@ pub(super) const EPOCH_LAST: i16 = i16::MAX - 1;
 
 type Decision = Result<Reply, TransactionRefusal>;
 
+/// A producer's request to end its transaction.
+#[derive(Clone, Copy, Debug)]
+struct Ending {
+    commit: bool,
+    raises_epoch: bool,
+}
+
 /// Returns the producer after `producer`: the next epoch, or a new id. `None` if that is needed and there is none.
 fn successor(producer: Option<ProducerEpoch>, unused_id: Option<i64>) -> Option<ProducerEpoch> {
     match producer {
@@ -58,7 +65,7 @@ impl TransactionCoordinator {
         at: &Circumstances<'_, impl Topics>,
     ) -> Decision {
         match *operation {
-            Operation::Init { timeout, current, is_ordered } => self.init(id, (timeout, is_ordered), current, at),
+            Operation::Init { timeout, current, is_ordered } => self.init(id, timeout, is_ordered, current, at),
             Operation::Add { producer, ref participants } => {
                 self.check_connection(id, producer, at)?;
                 self.add(id, producer, participants, true, at)
@@ -77,7 +84,7 @@ impl TransactionCoordinator {
                 if !raises_epoch {
                     self.check_connection(id, producer, at)?;
                 }
-                self.end(id, producer, (commit, raises_epoch), at)
+                self.end(id, producer, Ending { commit, raises_epoch }, at)
             }
             Operation::Abort => Ok(Reply::Aborted(self.abort(id, at.topics.now_ms()))),
         }
@@ -101,7 +108,8 @@ impl TransactionCoordinator {
     fn init(
         &mut self,
         id: &TransactionalId,
-        (timeout, is_ordered): (Duration, bool),
+        timeout: Duration,
+        is_ordered: bool,
         current: Option<ProducerEpoch>,
         at: &Circumstances<'_, impl Topics>,
     ) -> Decision {
@@ -183,7 +191,8 @@ impl TransactionCoordinator {
             self.ids.insert(id.clone(), entry);
             self.changed.insert(id.clone());
         }
-        self.unfinished.entry(number).or_insert_with(|| (id.clone(), BTreeSet::new())).1.extend(&new);
+        let (_, enlisted) = self.unfinished.entry(number).or_insert_with(|| (id.clone(), BTreeSet::new()));
+        enlisted.extend(&new);
         if !new.is_empty() {
             self.added.entry(number).or_default().extend(new);
         }
@@ -194,9 +203,10 @@ impl TransactionCoordinator {
         &mut self,
         id: &TransactionalId,
         producer: ProducerEpoch,
-        (commit, raises_epoch): (bool, bool),
+        ending: Ending,
         at: &Circumstances<'_, impl Topics>,
     ) -> Decision {
+        let Ending { commit, raises_epoch } = ending;
         let now_ms = at.topics.now_ms();
         if self.is_doomed(id, at.topics) {
             self.abort(id, now_ms);
@@ -205,7 +215,7 @@ impl TransactionCoordinator {
         let is_current = entry.producer == producer;
         let is_open = entry.open().is_some();
         if let Some(last) = entry.last.filter(|last| last.by == producer && !(is_current && is_open)) {
-            return self.end_again(id, last, (commit, raises_epoch), at);
+            return self.end_again(id, last, ending, at);
         }
         if !is_current {
             return Err(entry.rejection_of(producer));
@@ -229,9 +239,10 @@ impl TransactionCoordinator {
         &mut self,
         id: &TransactionalId,
         last: Outcome,
-        (commit, raises_epoch): (bool, bool),
+        ending: Ending,
         at: &Circumstances<'_, impl Topics>,
     ) -> Decision {
+        let Ending { commit, raises_epoch } = ending;
         let next = last.next.ok_or(TransactionRefusal::Fenced)?;
         #[cfg(feature = "planted-bugs")]
         if commit && quorate_planted_bugs::PlantedBug::RetriedCommitRefused.is_planted() {

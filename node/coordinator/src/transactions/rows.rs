@@ -119,7 +119,10 @@ impl TransactionCoordinator {
     /// Loads a saved row.
     pub fn load(&mut self, row: TransactionRow) {
         match row {
-            TransactionRow::Counters(counters) => (self.counters, self.saved_counters) = (counters, counters),
+            TransactionRow::Counters(counters) => {
+                self.counters = counters;
+                self.saved_counters = counters;
+            }
             TransactionRow::Participants(number, added) => {
                 if let Some((_, participants)) = self.unfinished.get_mut(&number) {
                     participants.extend(added);

@@ -47,7 +47,7 @@ fn described(joined: &JoinedNode, names: &Names, request: DescribeConfigsRequest
     let results = request.resources.into_iter().map(|resource| {
         let described = match resource.resource_type {
             TOPIC => topic_configs::describe(joined, names, &resource.resource_name, synonyms, documentation),
-            other => other_configs::describe(joined, names, (other, &resource.resource_name), synonyms),
+            other => other_configs::describe(joined, names, other, &resource.resource_name, synonyms),
         };
         let DescribeConfigsRequestResource { resource_type, resource_name, configuration_keys } = resource;
         let response = DescribeConfigsResponseResource {
@@ -82,7 +82,7 @@ pub(crate) async fn replace(
         let given = resource.configs.iter();
         let operations: Vec<_> = given.map(|config| (config.name.as_str(), SET, config.value.as_deref())).collect();
         let changes = TopicOptionChanges::new().reset_others();
-        let target = (resource.resource_type, resource.resource_name, unique);
+        let target = Target { resource_type: resource.resource_type, resource_name: resource.resource_name, unique };
         responses.push(change_resource(joined, names, target, changes, &operations, request.validate_only).await);
     }
     AlterConfigsResponse { responses, ..AlterConfigsResponse::default() }
@@ -101,26 +101,35 @@ pub(crate) async fn change(
         let operations: Vec<_> =
             given.map(|config| (config.name.as_str(), config.config_operation, config.value.as_deref())).collect();
         let changes = TopicOptionChanges::new();
-        let target = (resource.resource_type, resource.resource_name, unique);
+        let target = Target { resource_type: resource.resource_type, resource_name: resource.resource_name, unique };
         responses.push(change_resource(joined, names, target, changes, &operations, request.validate_only).await);
     }
     IncrementalAlterConfigsResponse { responses, ..IncrementalAlterConfigsResponse::default() }
 }
 
+/// A resource whose configs a request changes.
+struct Target {
+    resource_type: i8,
+    resource_name: String,
+    /// An error if the request names the resource more than once.
+    unique: Result<(), KafkaError>,
+}
+
 async fn change_resource(
     joined: &Arc<JoinedNode>,
     names: &Names,
-    (resource_type, resource_name, unique): (i8, String, Result<(), KafkaError>),
+    target: Target,
     changes: TopicOptionChanges,
     operations: &[Operation<'_>],
     validate_only: bool,
 ) -> AlterConfigsResponseResource {
+    let Target { resource_type, resource_name, unique } = target;
     let changed = match resource_type {
         _ if unique.is_err() => unique,
         TOPIC => topic_configs::change(joined, names, &resource_name, changes, operations, validate_only).await,
         other => {
             let first_set = operations.iter().find(|(_, operation, _)| *operation != DELETE).map(|(name, ..)| *name);
-            other_configs::alter(joined, names, (other, &resource_name), first_set)
+            other_configs::alter(joined, names, other, &resource_name, first_set)
         }
     };
     let (error_code, error_message) = match changed {

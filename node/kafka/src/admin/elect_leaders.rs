@@ -101,7 +101,8 @@ fn unclean(
 ) -> BTreeMap<PartitionId, KafkaError> {
     let ids: BTreeSet<_> = wanted.iter().map(|partition| partition.topic).collect();
     let mut results = BTreeMap::new();
-    for topic in joined.look_at_topics(state, ids).1 {
+    let (_, described) = joined.look_at_topics(state, ids);
+    for topic in described {
         for partition in &topic.partitions {
             let result = match partition.leader.is_some() && has_majority(&partition.replicas) {
                 true => ErrorCode::ELECTION_NOT_NEEDED.into(),

@@ -50,11 +50,12 @@ type Setting = (&'static str, i8, String);
 pub(super) fn describe(
     joined: &JoinedNode,
     names: &Names,
-    (resource_type, name): (i8, &str),
+    resource_type: i8,
+    name: &str,
     with_synonyms: bool,
 ) -> Result<Vec<DescribeConfigsResponseConfig>, KafkaError> {
     let state = joined.metadata.state();
-    check_access(&state, names, (resource_type, name), ApiKey::DescribeConfigs)?;
+    check_access(&state, names, resource_type, name, ApiKey::DescribeConfigs)?;
     let from = |source: i8, settings: Vec<Setting>| {
         settings.into_iter().map(move |(name, config_type, value)| {
             let name = name.to_owned();
@@ -91,12 +92,13 @@ pub(super) fn describe(
 pub(super) fn alter(
     joined: &JoinedNode,
     names: &Names,
-    resource: (i8, &str),
+    resource_type: i8,
+    resource_name: &str,
     first_set: Option<&str>,
 ) -> Result<(), KafkaError> {
-    check_access(&joined.metadata.state(), names, resource, ApiKey::AlterConfigs)?;
+    check_access(&joined.metadata.state(), names, resource_type, resource_name, ApiKey::AlterConfigs)?;
     let Some(name) = first_set else { return Ok(()) };
-    let message = match resource.0 {
+    let message = match resource_type {
         BROKER if name.contains("throttled") || name.starts_with("replica.alter.log.dirs") => {
             "clients cannot set throttles: the node setting raft.catch_up_bytes_per_second limits all reassignments"
         }
@@ -110,7 +112,8 @@ pub(super) fn alter(
 fn check_access(
     state: &MetadataState,
     names: &Names,
-    (resource_type, name): (i8, &str),
+    resource_type: i8,
+    name: &str,
     api: ApiKey,
 ) -> Result<(), KafkaError> {
     if !RESOURCE_TYPES.contains(&resource_type) {

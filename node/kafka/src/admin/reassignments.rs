@@ -126,7 +126,8 @@ pub(crate) async fn list(
     let mut found: BTreeMap<TopicId, (String, BTreeMap<i32, Reassignment>)> = BTreeMap::new();
     let mut look = |name: &str, topic: &TopicRow, index: i32| {
         if let Some(reassignment) = partition_of(topic, index).ok().and_then(|id| state.reassignment(id)) {
-            found.entry(topic.id).or_insert_with(|| (name.to_owned(), BTreeMap::new())).1.insert(index, reassignment);
+            let (_, partitions) = found.entry(topic.id).or_insert_with(|| (name.to_owned(), BTreeMap::new()));
+            partitions.insert(index, reassignment);
         }
     };
     match request.topics {

@@ -10,6 +10,7 @@ use quorate_kafka_protocol::{
     messages::{ListGroupsRequest, ListGroupsResponse, ListGroupsResponseGroup},
 };
 use quorate_metadata::GroupAccess;
+use quorate_node_broker::coordinators::KafkaCall;
 use quorate_node_cluster::JoinedNode;
 
 use crate::{
@@ -64,7 +65,7 @@ async fn handle(joined: &Arc<JoinedNode>, session: &Session, request: ListGroups
 
 async fn list(joined: &Arc<JoinedNode>, session: &Session) -> Result<Vec<KafkaGroupSummary>, KafkaError> {
     let deadline = default_deadline();
-    let list = || (Requester::default(), KafkaRequest::List);
+    let list = || KafkaCall { by: Requester::default(), request: KafkaRequest::List };
     let lists = (0..COORDINATOR_GROUPS)
         .map(|index| groups::send_to_coordinator(joined, session, index, list(), deadline, None));
     let mut all = Vec::new();

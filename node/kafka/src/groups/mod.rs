@@ -19,12 +19,12 @@ mod topic_renaming;
 use std::sync::Arc;
 
 use quorate_cluster_config::{Name, PartitionId, PartitionIndex, limits::REBALANCE_TIMEOUT_BOUNDS};
-use quorate_coordinator::{KafkaAnswer, KafkaRefusal, KafkaRequest, Requester};
+use quorate_coordinator::{KafkaAnswer, KafkaRefusal, KafkaRequest};
 use quorate_kafka_protocol::{ApiKey, ErrorCode};
 use quorate_metadata::{AuditOutcome, LevelTooLow};
 use quorate_node_broker::{
     access::{self, GroupChange, PendingAudit},
-    coordinators,
+    coordinators::{self, KafkaCall},
 };
 use quorate_node_cluster::{JoinedNode, budget::Claim};
 use quorate_protocol::{ApiError, ErrorCode as ApiCode, coordinator_of};
@@ -70,11 +70,11 @@ pub(super) async fn send(
 ) -> Result<KafkaAnswer, KafkaError> {
     let access = session.names.access();
     let change = if access.audit().is_on() { GroupChange::of_kafka(&request) } else { None };
-    let request = (access.as_member(&joined.metadata.state(), group), request);
+    let call = KafkaCall { by: access.as_member(&joined.metadata.state(), group), request };
     let audit = change.map(|change| {
         PendingAudit::new(move |outcome| access.audit_group_change(&joined.metadata.state(), &change, outcome))
     });
-    let response = send_to_coordinator(joined, session, coordinator_of(group), request, default_deadline(), None).await;
+    let response = send_to_coordinator(joined, session, coordinator_of(group), call, default_deadline(), None).await;
     if let Some(audit) = audit {
         let outcome = match &response {
             Ok(KafkaAnswer::OffsetsDeleted(deleted)) if !deleted.contains(&true) => Some(AuditOutcome::Refused),
@@ -104,8 +104,8 @@ pub(super) async fn send_and_wait(
 ) -> Result<KafkaAnswer, KafkaError> {
     // The coordinator bounds its own wait by the members' timeouts.
     let deadline = Instant::now() + 3 * *REBALANCE_TIMEOUT_BOUNDS.end();
-    let request = (session.names.access().as_member(&joined.metadata.state(), group), request);
-    let response = send_to_coordinator(joined, session, coordinator_of(group), request, deadline, Some(claim)).await;
+    let call = KafkaCall { by: session.names.access().as_member(&joined.metadata.state(), group), request };
+    let response = send_to_coordinator(joined, session, coordinator_of(group), call, deadline, Some(claim)).await;
     response.inspect_err(|error| log(group, error))
 }
 
@@ -130,12 +130,12 @@ pub(super) async fn send_to_coordinator(
     joined: &Arc<JoinedNode>,
     session: &Session,
     index: PartitionIndex,
-    (by, request): (Requester, KafkaRequest),
+    call: KafkaCall,
     deadline: Instant,
     claim: Option<Claim>,
 ) -> Result<KafkaAnswer, KafkaError> {
     let state = joined.metadata.state();
-    let understood = match &request {
+    let understood = match &call.request {
         KafkaRequest::ModernHeartbeat(_) => state.modern_groups(),
         _ => state.kafka_batches(),
     };
@@ -146,7 +146,7 @@ pub(super) async fn send_to_coordinator(
         .client
         .broker
         .coordinators
-        .coordinate_kafka(joined, understood, coordinator, (by, request), claim, deadline)
+        .coordinate_kafka(joined, understood, coordinator, call, claim, deadline)
         .await;
     response.map_err(unavailable)?.map_err(KafkaError::from)
 }

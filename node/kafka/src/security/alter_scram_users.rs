@@ -142,11 +142,10 @@ fn verifier(set: &Upsertion) -> Result<Verifier, KafkaError> {
         ScramHash::Sha512 => 64,
     };
     if set.salted_password.len() != size || !SALT_BYTES_BOUNDS.contains(&set.salt.len()) {
-        let found = (set.salted_password.len(), set.salt.len());
         return unacceptable(format!(
             "the salted password has {} bytes and the salt {}, but they must have {size} and between {} and {}",
-            found.0,
-            found.1,
+            set.salted_password.len(),
+            set.salt.len(),
             SALT_BYTES_BOUNDS.start(),
             SALT_BYTES_BOUNDS.end()
         ));

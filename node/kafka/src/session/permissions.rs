@@ -7,12 +7,14 @@ use quorate_metadata::{GroupAccess, TopicAccess};
 /// Returns the access required to each topic in a request. Topics that are hidden from a client are omitted from all
 /// responses.
 pub(crate) fn on_topics(api: ApiKey) -> TopicAccess {
-    needs(api).0
+    let (on_topics, _) = needs(api);
+    on_topics
 }
 
 /// Returns the access required to each consumer group in a request.
 pub(crate) fn on_groups(api: ApiKey) -> GroupAccess {
-    needs(api).1
+    let (_, on_groups) = needs(api);
+    on_groups
 }
 
 /// Returns true if a request only looks at a transactional id, which `monitor` also allows.

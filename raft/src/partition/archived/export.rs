@@ -125,7 +125,8 @@ impl PartitionReplica {
         segments
             .iter()
             .zip(ends)
-            .map(|(segment, end)| share(&(segment.base_index..end), segment.bytes, indexes.clone()).1)
+            .map(|(segment, end)| share(&(segment.base_index..end), segment.bytes, indexes.clone()))
+            .map(|(_, bytes)| bytes)
             .sum()
     }
 

@@ -43,7 +43,15 @@ fn durably<T>(write: impl FnOnce(Completion) -> T) -> Result<T, String> {
     written.recv().map_err(text)?.map_err(text).map(|()| result)
 }
 
-fn frame(kind: FrameKind, (term, index): (u64, u64), payload: Bytes) -> Frame {
+/// The term and the log index of an entry.
+#[derive(Clone, Copy, Debug)]
+struct EntryId {
+    term: u64,
+    index: u64,
+}
+
+fn frame(kind: FrameKind, id: EntryId, payload: Bytes) -> Frame {
+    let EntryId { term, index } = id;
     Frame { kind, term, index, leader_time_ms: 0, expected_end_offset: None, payload, stamp: None, next_offset: 0 }
 }
 
@@ -106,7 +114,7 @@ impl LogRestore {
         let restored = |archived: Frame| match archived.kind {
             _ if archived.index == 0 => self.first_entry(),
             FrameKind::Membership | FrameKind::Archived => {
-                frame(FrameKind::Blank, (archived.term, archived.index), Bytes::new())
+                frame(FrameKind::Blank, EntryId { term: archived.term, index: archived.index }, Bytes::new())
             }
             _ => Frame { stamp: None, ..archived },
         };
@@ -118,7 +126,8 @@ impl LogRestore {
     /// # Errors
     /// If the log cannot be written.
     pub fn fill(&mut self, batches: Vec<Bytes>) -> Result<(), String> {
-        let batches = (1..).zip(batches).map(|(index, batch)| frame(FrameKind::Batch, (0, index), batch));
+        let batches =
+            (1..).zip(batches).map(|(index, batch)| frame(FrameKind::Batch, EntryId { term: 0, index }, batch));
         self.write([self.first_entry()].into_iter().chain(batches).collect())
     }
 
@@ -149,7 +158,7 @@ impl LogRestore {
         for open in self.tracker.state().transactions().open() {
             let marker =
                 Marker { number: open.number, producer_id: open.producer_id, epoch: open.epoch, commit: false };
-            let abort = frame(FrameKind::Marker, (term, index), marker.batch().map_err(text)?);
+            let abort = frame(FrameKind::Marker, EntryId { term, index }, marker.batch().map_err(text)?);
             frames.push(Frame { expected_end_offset: Some(open.number), ..abort });
             index += 1;
         }
@@ -162,7 +171,7 @@ impl LogRestore {
         if idle.is_empty() && self.log.term_of(index.saturating_sub(1)) == Some(term) {
             return Ok(());
         }
-        self.write(vec![frame(FrameKind::ProducerExpiry, (term, index), encode_expiry(&idle))])
+        self.write(vec![frame(FrameKind::ProducerExpiry, EntryId { term, index }, encode_expiry(&idle))])
     }
 
     /// Waits for all queued writes, so that the log can be opened again.
@@ -171,7 +180,7 @@ impl LogRestore {
     }
 
     fn first_entry(&self) -> Frame {
-        frame(FrameKind::Membership, (0, 0), codec::encode_membership(&self.membership))
+        frame(FrameKind::Membership, EntryId { term: 0, index: 0 }, codec::encode_membership(&self.membership))
     }
 
     fn checkpoint(&self, state: PartitionState) -> Bytes {

@@ -152,7 +152,10 @@ impl PartitionReplica {
                 cleaner.due_since.get_or_insert_with(|| self.clock.instant());
                 return Some(plan.reason);
             }
-            Ok(None) => (cleaner.due_since, cleaner.failure) = (None, None),
+            Ok(None) => {
+                cleaner.due_since = None;
+                cleaner.failure = None;
+            }
             // A new leader has not applied its log yet.
             Err(FetchError::Missing(_)) => {}
             // The pass plans again. If the error persists, it fails, and is reported and retried like any other.
@@ -175,7 +178,10 @@ impl PartitionReplica {
         let result = self.run_pass(policy, segment_bytes, limits).await;
         let mut cleaner = self.cleaner.lock();
         match &result {
-            Ok(_) => (cleaner.due_since, cleaner.failure) = (None, None),
+            Ok(_) => {
+                cleaner.due_since = None;
+                cleaner.failure = None;
+            }
             Err(PassError::Interrupted(_) | PassError::Postponed) => {}
             Err(error) => cleaner.failure = Some(error.to_string()),
         }
@@ -304,15 +310,24 @@ impl PartitionReplica {
     }
 }
 
-/// Splits `items` into the longest slices in which `fits` holds for the sum of their weights, or of one item.
-fn split<T>(mut items: &[T], weight: impl Fn(&T) -> (u64, u64), max: (u64, u64)) -> Vec<&[T]> {
+/// The size of one or more runs.
+#[derive(Clone, Copy, Debug, Default)]
+struct Weight {
+    bytes: u64,
+    record_count: u64,
+}
+
+/// Splits `items` into the longest slices whose weights add up to at most `max`, or that have one item.
+fn split<T>(mut items: &[T], weight: impl Fn(&T) -> Weight, max: Weight) -> Vec<&[T]> {
     let mut slices = Vec::new();
     while !items.is_empty() {
-        let sums = items.iter().map(&weight).scan((0, 0), |sum, (first, second)| {
-            *sum = (sum.0 + first, sum.1 + second);
+        let sums = items.iter().map(&weight).scan(Weight::default(), |sum, item| {
+            sum.bytes += item.bytes;
+            sum.record_count += item.record_count;
             Some(*sum)
         });
-        let count = sums.take_while(|sum| sum.0 <= max.0 && sum.1 <= max.1).count().max(1);
+        let count =
+            sums.take_while(|sum| sum.bytes <= max.bytes && sum.record_count <= max.record_count).count().max(1);
         let (slice, rest) = items.split_at(count);
         slices.push(slice);
         items = rest;
@@ -337,11 +352,13 @@ impl Pass<'_> {
         let mut sealed_at = None;
         let mut must_seal = seals;
         let records_max = self.limits.run_records();
-        let mut merged = split(runs, |run| (run.bytes, run.record_count), (self.run_bytes as u64, records_max));
+        let weight = |run: &Run| Weight { bytes: run.bytes, record_count: run.record_count };
+        let mut merged = split(runs, weight, Weight { bytes: self.run_bytes as u64, record_count: records_max });
         merged.sort_by_key(|runs| first_index(runs));
         // Nearly always, the bits of all runs fit into memory at once.
-        let record_count = |runs: &&[Run]| (0, runs.iter().map(|run| run.record_count).sum());
-        let mut groups = split(&merged, record_count, (0, records_max)).into_iter();
+        let record_count =
+            |runs: &&[Run]| Weight { bytes: 0, record_count: runs.iter().map(|run| run.record_count).sum() };
+        let mut groups = split(&merged, record_count, Weight { bytes: 0, record_count: records_max }).into_iter();
         let mut next_group = Some(groups.next().unwrap_or_default());
         while let Some(group) = next_group {
             let runs: Vec<&Run> = group.iter().copied().flatten().collect();

@@ -36,7 +36,7 @@ impl Sizes {
 
     /// An estimate of the bytes of the records in `wanted`.
     pub(super) fn bytes(&self, wanted: Range<u64>) -> u64 {
-        self.0.iter().map(|(offsets, bytes)| share(offsets, *bytes, wanted.clone()).1).sum()
+        self.0.iter().map(|(offsets, bytes)| share(offsets, *bytes, wanted.clone())).map(|(_, bytes)| bytes).sum()
     }
 }
 

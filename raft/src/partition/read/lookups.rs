@@ -47,7 +47,7 @@ impl PartitionReplica {
         let start = committed.log_start_offset;
         let first = self.first_after_released(committed.log_start_offset);
         let earlier = match first {
-            Some(first) => Box::pin(self.record_in_archive((start, first), wanted)).await?,
+            Some(first) => Box::pin(self.record_in_archive(start, first, wanted)).await?,
             None => self.record_in_runs(committed, wanted).await?,
         };
         if earlier.is_some() && wanted != RecordTime::Greatest {
@@ -99,7 +99,7 @@ impl PartitionReplica {
         }
         let first = self.first_after_released(committed.log_start_offset);
         if let Some(first) = first
-            && let Some(found) = Box::pin(self.offset_in_archive((committed.log_start_offset, first), time_ms)).await?
+            && let Some(found) = Box::pin(self.offset_in_archive(committed.log_start_offset, first, time_ms)).await?
         {
             return Ok(Some(found));
         }

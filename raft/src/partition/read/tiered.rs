@@ -189,7 +189,8 @@ impl PartitionReplica {
     /// Finds a retained record by its timestamp among those before a segment.
     pub(in crate::partition) async fn record_in_archive(
         &self,
-        (start, before): (u64, SegmentInfo),
+        start: u64,
+        before: SegmentInfo,
         wanted: RecordTime,
     ) -> Result<Option<TimedRecord>, FetchError> {
         let search = move |entries: &[Frame], least_ms: i64| {
@@ -213,7 +214,8 @@ impl PartitionReplica {
     /// Finds the first retained batch before a segment whose leader time is at least `time_ms`.
     pub(in crate::partition) async fn offset_in_archive(
         &self,
-        (start, before): (u64, SegmentInfo),
+        start: u64,
+        before: SegmentInfo,
         time_ms: i64,
     ) -> Result<Option<u64>, FetchError> {
         if before.base_time_ms != 0 && before.base_time_ms < time_ms {

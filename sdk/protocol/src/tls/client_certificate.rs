@@ -143,11 +143,14 @@ pub enum CertificateRequest {
 
 /// Requests a client certificate and accepts any, or none. Possession of the private key is still verified.
 #[derive(Debug)]
-pub(super) struct AnyClient(PolicyVerifier<AnyKey>, CertificateRequest);
+pub(super) struct AnyClient {
+    verifier: PolicyVerifier<AnyKey>,
+    request: CertificateRequest,
+}
 
 impl AnyClient {
     pub(super) fn new(request: CertificateRequest) -> Self {
-        Self(PolicyVerifier::by(AnyKey), request)
+        Self { verifier: PolicyVerifier::by(AnyKey), request }
     }
 }
 
@@ -159,7 +162,7 @@ fn is_readable(certificate: &CertificateDer<'_>) -> bool {
 
 impl ClientCertVerifier for AnyClient {
     fn offer_client_auth(&self) -> bool {
-        !matches!(self.1, CertificateRequest::None)
+        !matches!(self.request, CertificateRequest::None)
     }
 
     fn client_auth_mandatory(&self) -> bool {
@@ -167,7 +170,7 @@ impl ClientCertVerifier for AnyClient {
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        let CertificateRequest::SignedBy(authorities) = &self.1 else { return &[] };
+        let CertificateRequest::SignedBy(authorities) = &self.request else { return &[] };
         let names = authorities.0.root_hint_subjects();
         if names.iter().map(|name| name.as_ref().len()).sum::<usize>() <= HINT_BYTES_MAX { names } else { &[] }
     }
@@ -195,7 +198,7 @@ impl ClientCertVerifier for AnyClient {
         if !is_readable(certificate) {
             return Ok(HandshakeSignatureValid::assertion());
         }
-        ClientCertVerifier::verify_tls12_signature(&self.0, message, certificate, signed)
+        ClientCertVerifier::verify_tls12_signature(&self.verifier, message, certificate, signed)
     }
 
     fn verify_tls13_signature(
@@ -207,10 +210,10 @@ impl ClientCertVerifier for AnyClient {
         if !is_readable(certificate) {
             return Ok(HandshakeSignatureValid::assertion());
         }
-        ClientCertVerifier::verify_tls13_signature(&self.0, message, certificate, signed)
+        ClientCertVerifier::verify_tls13_signature(&self.verifier, message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        ClientCertVerifier::supported_verify_schemes(&self.0)
+        ClientCertVerifier::supported_verify_schemes(&self.verifier)
     }
 }

@@ -51,7 +51,7 @@ impl Transactor for SdkClient {
         let Self { process, topic, current, .. } = self;
         let Some((producer, member)) = current else { return (Ending::Aborted("no producer".to_owned()), false) };
         let mut transaction = producer.begin();
-        if let Err(error) = steps((process, topic), script, &mut transaction, member).await {
+        if let Err(error) = steps(process, topic, script, &mut transaction, member).await {
             return (Ending::Aborted(error.to_string()), !matches!(error, TransactionError::Fenced(_)));
         }
         if script.is_abandoned {
@@ -84,7 +84,8 @@ impl Transactor for SdkClient {
 
 /// Takes all steps before the end.
 async fn steps(
-    (process, topic): (&Process, &TopicName),
+    process: &Process,
+    topic: &TopicName,
     script: &mut Script,
     transaction: &mut Transaction<'_>,
     member: &mut GroupConsumer,

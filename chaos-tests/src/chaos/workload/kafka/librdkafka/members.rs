@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    ops::Range,
     sync::{Arc, Mutex, PoisonError},
     thread,
     time::{Duration, Instant},
@@ -26,7 +27,7 @@ const HEARTBEAT_MS: &str = "500";
 /// The time that the others wait for a member that does not join again.
 const POLL_INTERVAL_MAX_MS: &str = "10000";
 /// The shortest and longest life of a member, in milliseconds.
-const LIFE_MS: (u64, u64) = (4_000, 15_000);
+const LIFE_MS: Range<u64> = 4_000..15_000;
 /// A member commits after one in this many polls, and when there is nothing more to read.
 const COMMIT_ONCE_IN: u64 = 4;
 /// How often a member that is closing checks whether it has finished.
@@ -64,7 +65,7 @@ pub(super) fn start(process: Process, place: u32) -> JoinHandle<()> {
         let mut random = SplitMix64::stream(process.seed, u64::from(process.number) + 1);
         for number in process.number.. {
             let process = Process { number, ..process.clone() };
-            let life = Duration::from_millis(LIFE_MS.0 + random.below(LIFE_MS.1 - LIFE_MS.0));
+            let life = Duration::from_millis(LIFE_MS.start + random.below(LIFE_MS.end - LIFE_MS.start));
             // A static member does not leave the group when it exits. So to the group it is as if it were killed, and
             // the next one may come back in its place.
             let instance = random.chance(1, 2).then(|| format!("member-{place}"));

@@ -3,7 +3,7 @@
 //! They use the default delivery timeout of five minutes, so no record times out during a fault. After a record has
 //! timed out, librdkafka may append other records twice, regardless of what the nodes do.
 
-use std::{sync::Arc, time::Duration};
+use std::{ops::Range, sync::Arc, time::Duration};
 
 use quorate_faulty_vfs::SplitMix64;
 use rdkafka::{
@@ -34,7 +34,7 @@ const BATCH_RECORDS: &str = "3";
 /// Timeout for the last records in a healed cluster.
 const FLUSH_MAX: Duration = Duration::from_secs(30);
 /// The shortest and longest life of a crashing producer, in milliseconds.
-const LIFE_MS: (u64, u64) = (500, 4_000);
+const LIFE_MS: Range<u64> = 500..4_000;
 
 /// Adds the end of each send to the history.
 struct Deliveries(Arc<Recorder>);
@@ -94,7 +94,7 @@ pub(super) fn start_crashing(process: Process) -> JoinHandle<()> {
                 Ok(producer) => producer,
                 Err(why) => return process.defects.add(format!("a Kafka producer cannot be started: {why}")),
             };
-            let life = Duration::from_millis(LIFE_MS.0 + random.below(LIFE_MS.1 - LIFE_MS.0));
+            let life = Duration::from_millis(LIFE_MS.start + random.below(LIFE_MS.end - LIFE_MS.start));
             let stopped = timeout(life, produce(&mut client, &producer)).await;
             // It waits for the threads of the client.
             let _ = spawn_blocking(move || drop(producer)).await;

@@ -1,6 +1,6 @@
 //! Members of a consumer group that join, commit, leave and crash.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, ops::Range, time::Duration};
 
 use kafka_protocol::{
     ResponseError::{FencedInstanceId, IllegalGeneration, MemberIdRequired, RebalanceInProgress, UnknownMemberId},
@@ -17,7 +17,7 @@ use crate::{
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// The shortest and longest life of a member, in milliseconds.
-const LIFE_MS: (u64, u64) = (5_000, 30_000);
+const LIFE_MS: Range<u64> = 5_000..30_000;
 /// A member commits before one in this many heartbeats.
 const COMMIT_ONCE_IN: u64 = 2;
 
@@ -25,7 +25,7 @@ const COMMIT_ONCE_IN: u64 = 2;
 pub(super) async fn run(mut process: Process, place: u32) {
     let mut random = SplitMix64::stream(process.seed, u64::from(process.number) + 1);
     while !process.is_stopped() {
-        let life = Duration::from_millis(LIFE_MS.0 + random.below(LIFE_MS.1 - LIFE_MS.0));
+        let life = Duration::from_millis(LIFE_MS.start + random.below(LIFE_MS.end - LIFE_MS.start));
         // A static member never leaves the group. The next one may come back in its place.
         let instance_id = random.chance(1, 3).then(|| format!("member-{place}"));
         let crashes = instance_id.is_some() || random.chance(1, 3);

@@ -1,6 +1,6 @@
 //! Idempotent producers with several batches in flight. One of them crashes repeatedly, and one retries late.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, ops::Range, time::Duration};
 
 use kafka_protocol::{
     ResponseError,
@@ -29,13 +29,19 @@ use crate::{
     history::PartitionKey,
 };
 
-/// The compression and the delivery timeout of a producer.
-pub(super) type Settings = (Compression, Duration);
+/// The settings of a producer.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Settings {
+    compression: Compression,
+    delivery_timeout: Duration,
+}
 /// The producers that live as long as the run. The first gives up during many faults, the second during few.
-pub(super) const LASTING: [Settings; super::super::COMPRESSIONS.len()] =
-    [(Compression::None, Duration::from_secs(4)), (Compression::Lz4, Duration::from_secs(30))];
-const CRASHING: Settings = (Compression::None, Duration::from_secs(10));
-const STALLING: Settings = (Compression::None, Duration::from_secs(60));
+pub(super) const LASTING: [Settings; super::super::COMPRESSIONS.len()] = [
+    Settings { compression: Compression::None, delivery_timeout: Duration::from_secs(4) },
+    Settings { compression: Compression::Lz4, delivery_timeout: Duration::from_secs(30) },
+];
+const CRASHING: Settings = Settings { compression: Compression::None, delivery_timeout: Duration::from_secs(10) };
+const STALLING: Settings = Settings { compression: Compression::None, delivery_timeout: Duration::from_secs(60) };
 /// The longest time between the loss of a response and the retry, for the stalling producer.
 const STALL_MS_MAX: u64 = 10_000;
 
@@ -48,7 +54,7 @@ const BATCH_RECORDS_MAX: u64 = 3;
 /// The time that a leader may wait for replication. It is below the request timeout.
 const REPLICATION_TIMEOUT_MS: i32 = 2_000;
 /// The shortest and longest life of a crashing producer, in milliseconds.
-const LIFE_MS: (u64, u64) = (1_000, 10_000);
+const LIFE_MS: Range<u64> = 1_000..10_000;
 
 /// Sends records until the process is told to stop and every record has an outcome.
 pub(super) async fn run(process: Process, settings: Settings) {
@@ -65,7 +71,7 @@ pub(super) async fn run_stalling(process: Process) {
 pub(super) async fn run_crashing(process: Process) {
     let mut random = SplitMix64::stream(process.seed, u64::from(process.number) + 1);
     for number in process.number.. {
-        let life = Duration::from_millis(LIFE_MS.0 + random.below(LIFE_MS.1 - LIFE_MS.0));
+        let life = Duration::from_millis(LIFE_MS.start + random.below(LIFE_MS.end - LIFE_MS.start));
         let ended = timeout(life, run(Process { number, ..process.clone() }, CRASHING)).await;
         process.recorder.give_up(number);
         if ended.is_ok() || process.is_stopped() {
@@ -74,7 +80,8 @@ pub(super) async fn run_crashing(process: Process) {
     }
 }
 
-async fn produce(process: &Process, (compression, delivery_timeout): Settings, stalls: bool) -> Result<(), Error> {
+async fn produce(process: &Process, settings: Settings, stalls: bool) -> Result<(), Error> {
+    let Settings { compression, delivery_timeout } = settings;
     let mut random = SplitMix64::stream(process.seed, u64::from(process.number) + 1);
     let mut router = Router::new(process);
     let Some(id) = producer_id(process, &mut router).await? else { return Ok(()) };
