@@ -1,12 +1,11 @@
 //! Authentication with client certificates.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{path::Path, time::Duration};
 
 use quorate::{Client, ClientBuilder, Error, ErrorCode, Login, LoginName, Record, Tls, TopicConfig, client_key};
-use quorate_cluster_config::{Address, ClientKey, NodeConfig};
-use quorate_faulty_vfs::Disk;
+use quorate_cluster_config::{Address, ClientKey};
 use quorate_kafka_protocol::{ApiKey, RequestHeader, encode_request, messages::MetadataRequest};
-use quorate_node::{MemoryStore, Node, OpenStore, Seams, Stream};
+use quorate_node::Stream;
 use quorate_protocol::{
     MessageTransport, QuorateApiClient, SecurityRequest, SecurityResponse, connect_client, connect_client_as,
     connect_tcp, tls::TlsClient,
@@ -16,10 +15,13 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use tempfile::TempDir;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    time::{sleep, timeout},
+    time::timeout,
 };
 
-use crate::secured_cluster::{PATIENCE, grants, name};
+use crate::{
+    secured_cluster::{PATIENCE, grants, name},
+    support::{NodeBuilder, TestNode, until},
+};
 
 /// The headers of a WebSocket upgrade request.
 const UPGRADE: &str = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
@@ -33,7 +35,7 @@ struct Known {
     admin: Client,
     authority: Issuer<'static, KeyPair>,
     directory: TempDir,
-    _node: Node,
+    _node: TestNode,
 }
 
 fn save(path: &Path, kind: &str, der: &[u8]) {
@@ -57,17 +59,9 @@ impl Known {
         save(&ca, "CERTIFICATE", params.self_signed(&key).unwrap().der());
         let authority = Issuer::new(params, key);
 
-        let ports = quorate_testing::free_ports(3).unwrap();
-        let [address, peer, http] =
-            [0, 1, 2].map(|at: usize| Address::parse(&format!("127.0.0.1:{}", ports[at])).unwrap());
-        let mut config = NodeConfig::new(directory.path().join("node"));
-        config.listen = address.clone();
-        config.peer_listen = peer;
-        config.http_listen = Some(http.clone());
-        config.tls.client_ca = Some(ca);
-        let store = Arc::new(MemoryStore::default());
-        let store = OpenStore::new(move |_: &Path| Ok(store.mount()));
-        let node = Node::start(config, Seams { vfs: Disk::default().vfs(), store, ..Seams::default() }).await.unwrap();
+        let node = NodeBuilder::new().with_http().configure(|config| config.tls.client_ca = Some(ca)).start().await;
+        let address = node.config.listen.clone();
+        let http = node.http_address();
         let credentials = require_login(&address.to_string()).await.unwrap();
         let admin = credentials.servers(&address.to_string()).parse::<ClientBuilder>().unwrap();
         let admin = admin.timeout(PATIENCE).connect().await.unwrap();
@@ -167,12 +161,7 @@ async fn a_certificate_is_a_login_with_limits_until_it_is_revoked() {
     );
 
     known.admin.revoke_login(&laptop).await.unwrap();
-    let ended = async {
-        while bob.topics().await.is_ok() {
-            sleep(Duration::from_millis(20)).await;
-        }
-    };
-    timeout(PATIENCE, ended).await.unwrap();
+    until("the revoked login is rejected", async || bob.topics().await.is_err()).await;
     assert_eq!(known.connect(&login).await.err().unwrap().code(), Some(ErrorCode::NotAuthenticated));
 }
 
@@ -187,12 +176,7 @@ async fn an_authority_for_clients_vouches_for_users_by_their_names() {
     }
     let carla = known.connect(&known.certificate("again", "carla", true)).await.unwrap();
     known.admin.delete_user(&name("carla")).await.unwrap();
-    let gone = async {
-        while carla.topics().await.is_ok() {
-            sleep(Duration::from_millis(20)).await;
-        }
-    };
-    timeout(PATIENCE, gone).await.unwrap();
+    until("the deleted user is rejected", async || carla.topics().await.is_err()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -13,6 +13,8 @@ mod quotas;
 mod restore;
 mod revoked;
 mod secured_cluster;
+#[path = "../support/mod.rs"]
+mod support;
 mod tenants;
 mod threats;
 mod transactions;

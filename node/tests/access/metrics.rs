@@ -3,31 +3,28 @@
 use std::{
     io,
     net::SocketAddr,
-    path::Path,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
-    time::Duration,
 };
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use quorate::{Address, Client, ClientBuilder, Fingerprint, Secret, Tls};
 use quorate_cluster_config::{HostName, NodeConfig};
-use quorate_faulty_vfs::Disk;
-use quorate_node::{
-    BoxFuture, Build, ByteStream, Levels, Listener, MemoryStore, Net, Node, OpenStore, Seams, Stream, TcpNet,
-};
+use quorate_node::{BoxFuture, Build, ByteStream, Levels, Listener, Net, Stream, TcpNet};
 use quorate_protocol::tls::TlsClient;
 use quorate_testing::require_login;
-use tempfile::TempDir;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
-    time::{Instant, sleep, timeout},
+    time::timeout,
 };
 
-use crate::secured_cluster::{PATIENCE, grants, name};
+use crate::{
+    secured_cluster::{PATIENCE, grants, name},
+    support::{NodeBuilder, TestNode, free_addresses, until},
+};
 
 /// The address of another machine (RFC 5737).
 const ELSEWHERE: [u8; 4] = [192, 0, 2, 7];
@@ -74,8 +71,7 @@ pub(crate) struct Monitored {
     pub(crate) client: Address,
     http: Address,
     is_far: Arc<AtomicBool>,
-    _node: Node,
-    _directory: TempDir,
+    _node: TestNode,
 }
 
 impl Monitored {
@@ -84,22 +80,12 @@ impl Monitored {
     }
 
     pub(crate) async fn built(build: Build, configure: impl FnOnce(&mut NodeConfig)) -> Self {
-        let directory = tempfile::tempdir().unwrap();
-        let address = |port: u16| Address::parse(&format!("127.0.0.1:{port}")).unwrap();
-        let [client, peer, http] =
-            quorate_testing::free_ports(3).unwrap().try_into().map(|ports: [u16; 3]| ports.map(address)).unwrap();
-        let mut config = NodeConfig::new(directory.path());
-        config.listen = client.clone();
-        config.peer_listen = peer;
-        config.http_listen = Some(http.clone());
-        configure(&mut config);
-        let store = Arc::new(MemoryStore::default());
+        let [http] = free_addresses();
         let is_far = Arc::new(AtomicBool::new(true));
-        let store = OpenStore::new(move |_: &Path| Ok(store.mount()));
         let net = Arc::new(Wide { http: http.clone(), is_far: is_far.clone() });
-        let seams = Seams { vfs: Disk::default().vfs(), store, net, build, ..Seams::default() };
-        let node = Node::start(config, seams).await.unwrap();
-        Self { client, http, is_far, _node: node, _directory: directory }
+        let builder = NodeBuilder::new().configure(|config| config.http_listen = Some(http.clone()));
+        let node = builder.with_net(net).with_build(build).configure(configure).start().await;
+        Self { client: node.config.listen.clone(), http, is_far, _node: node }
     }
 
     /// Returns the whole response. Uses TLS if a CA is given.
@@ -149,13 +135,11 @@ async fn a_closed_cluster_shows_its_metrics_to_its_own_machine_and_to_those_who_
     let plain = node.get("/metrics", None, &basic("admin", credentials.secret.expose())).await;
     assert!(plain.starts_with("HTTP/1.1 403") && plain.contains("https://"), "{plain}");
     for path in ["/livez", "/readyz"] {
-        let began = Instant::now();
-        let mut free = node.get(path, None, "").await;
         // Creating the first user creates the audit topic, whose replica may still be opening.
-        while free.contains("being opened") && began.elapsed() < PATIENCE {
-            sleep(Duration::from_millis(20)).await;
-            free = node.get(path, None, "").await;
-        }
+        let free = until("all replicas are open", async || {
+            Some(node.get(path, None, "").await).filter(|response| !response.contains("being opened"))
+        })
+        .await;
         assert!(free.starts_with("HTTP/1.1 200"), "{free}");
     }
     let stranger = node.get("/metrics", authority, "").await;
@@ -205,12 +189,10 @@ async fn other_machines_get_no_metrics_until_the_node_knows_its_users() {
     })
     .await;
     node.is_far.store(false, Relaxed);
-    let registered = async {
-        while !node.get_by(LOCALHOST, "/metrics", None, "").await.contains("\nquorate_nodes 1") {
-            sleep(Duration::from_millis(20)).await;
-        }
-    };
-    timeout(PATIENCE, registered).await.unwrap();
+    until("the node has registered", async || {
+        node.get_by(LOCALHOST, "/metrics", None, "").await.contains("\nquorate_nodes 1")
+    })
+    .await;
 
     node.is_far.store(true, Relaxed);
     let early = node.get("/metrics", None, "").await;

@@ -5,7 +5,8 @@ use std::time::Duration;
 use quorate::{Address, Client, Error, Grant, Login, LoginName, Name, Secret};
 use quorate_protocol::QuorateApiClient;
 use quorate_testing::Cluster;
-use tokio::time::{sleep, timeout};
+
+use crate::support::until;
 
 /// A timeout much longer than any operation in these tests.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
@@ -42,17 +43,11 @@ impl Closed {
     pub(crate) async fn until_all_know(&self, client: &Client) {
         let wanted = client.cluster_info().await.unwrap().metadata_index;
         for address in &self.addresses {
-            let known = async {
-                loop {
-                    if let Ok(there) = log_in(std::slice::from_ref(address), "anna", &self.password).await
-                        && there.cluster_info().await.unwrap().metadata_index >= wanted
-                    {
-                        return;
-                    }
-                    sleep(Duration::from_millis(20)).await;
-                }
-            };
-            timeout(PATIENCE, known).await.unwrap();
+            until(&format!("{address} has the metadata"), async || {
+                let there = log_in(std::slice::from_ref(address), "anna", &self.password).await.ok()?;
+                (there.cluster_info().await.unwrap().metadata_index >= wanted).then_some(())
+            })
+            .await;
         }
     }
 
@@ -84,17 +79,13 @@ impl Closed {
 /// Creates the administrator anna in a cluster without authentication.
 pub(crate) async fn first_user(client: &Client) -> Secret {
     // A new cluster starts at a metadata level without users, and raises the level shortly afterwards.
-    let first = async {
-        loop {
-            match client.create_user(&name("anna"), &grants(&["admin"]), None).await {
-                Err(Error::Refused { message, .. }) if message.contains("need metadata level") => {
-                    sleep(Duration::from_millis(20)).await;
-                }
-                created => return created.unwrap(),
-            }
+    until("the metadata level supports users", async || {
+        match client.create_user(&name("anna"), &grants(&["admin"]), None).await {
+            Err(Error::Refused { message, .. }) if message.contains("need metadata level") => Err(message),
+            created => Ok(created.unwrap()),
         }
-    };
-    timeout(PATIENCE, first).await.unwrap()
+    })
+    .await
 }
 
 pub(crate) async fn log_in(addresses: &[Address], login: &str, secret: &Secret) -> Result<Client, Error> {

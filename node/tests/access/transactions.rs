@@ -1,6 +1,6 @@
 //! Transactions in the native protocol: permissions, metrics, and clients and nodes of older builds.
 
-use std::{fmt::Debug, time::Duration};
+use std::time::Duration;
 
 use quorate::{Address, Client, PartitionId, Record, TopicConfig, TopicName, limits::CLIENT_FRAME_BYTES_MAX};
 use quorate_cluster_config::{TopicId, TransactionalId};
@@ -16,30 +16,20 @@ use tarpc::{client::Config, context::Context};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
-    time::{Instant, sleep},
+    time::sleep,
 };
 
 use crate::{
     audit::Audit,
     metrics::Monitored,
     secured_cluster::{Closed, PATIENCE, first_user, grants, name},
+    support::until,
 };
 
 fn within() -> Context {
     let mut context = tarpc::context::current();
     context.deadline = std::time::Instant::now() + PATIENCE;
     context
-}
-
-async fn eventually<T, E: Debug>(attempt: impl AsyncFn() -> Result<T, E>) -> T {
-    let until = Instant::now() + PATIENCE;
-    loop {
-        match attempt().await {
-            Ok(value) => return value,
-            Err(error) => assert!(Instant::now() < until, "{error:?}"),
-        }
-        sleep(Duration::from_millis(20)).await;
-    }
 }
 
 /// Connects without a login, as a client that supports only this version.
@@ -55,8 +45,11 @@ async fn connect_in(version: u16, address: &Address) -> QuorateApiClient {
 
 /// Creates the topic of the coordinators, and waits until each has a leader.
 pub(crate) async fn transactions_topic(client: &Client, api: &QuorateApiClient) -> TopicId {
-    let id = eventually(async || api.transactions_topic(within(), true).await.unwrap()).await.unwrap();
-    eventually(async || match client.topic(&TopicName::transactions()).await {
+    let id =
+        until("the topic of the coordinators exists", async || api.transactions_topic(within(), true).await.unwrap())
+            .await
+            .unwrap();
+    until("each coordinator has a leader", async || match client.topic(&TopicName::transactions()).await {
         Ok(topic) if topic.partitions.iter().all(|partition| partition.leader.is_some()) => Ok(id),
         other => Err(other),
     })
@@ -80,7 +73,7 @@ async fn coordinate(
 
 /// Sends a request to each node until one accepts it.
 async fn at_leader<T>(apis: &[QuorateApiClient], ask: impl AsyncFn(&QuorateApiClient) -> Result<T, ApiError>) -> T {
-    eventually(async || {
+    until("a node accepts the request", async || {
         let mut errors = Vec::new();
         for api in apis {
             match ask(api).await {
@@ -294,7 +287,7 @@ async fn metrics_show_what_an_open_transaction_holds_back_and_lag_leaves_it_out(
         client.reset_group(&name("readers"), &[(PartitionId { topic, index }, Some(0))]).await.unwrap();
     }
     let shows = async |expected: [f64; 3]| {
-        eventually(async || {
+        until(&format!("the metrics are {expected:?}"), async || {
             let mut found = Vec::new();
             for metric in ["partition_open_transactions", "partition_held_back_records", "consumer_group_lag"] {
                 found.push(total(&cluster, metric).await);

@@ -7,5 +7,7 @@ mod exchange;
 mod nodes;
 mod protocol;
 mod restores;
+#[path = "../support/mod.rs"]
+mod support;
 mod upgrades;
 mod users;

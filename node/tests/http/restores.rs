@@ -1,32 +1,23 @@
 //! Cursors and entity tags across a restore.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::time::Duration;
 
 use quorate::{Address, ArchiveRequest, Client, TopicConfig, TopicOptionChanges};
-use quorate_cluster_config::{ArchiveConfig, NodeConfig};
-use quorate_faulty_vfs::Disk;
-use quorate_node::{MemoryStore, Node, OpenStore, Seams};
-use tokio::time::{sleep, timeout};
+use quorate_cluster_config::ArchiveConfig;
 
-use crate::exchange::{PATIENCE, ask, status};
+use crate::{
+    exchange::{ask, status},
+    support::{NodeBuilder, TestNode, until},
+};
 
 const TOPIC: &str = "/v1/topics/events";
 
 /// Returns the node, its HTTP address and a client.
-async fn start(directory: &Path, archive: ArchiveConfig) -> (Node, Address, Client) {
-    let ports = quorate_testing::free_ports(3).unwrap();
-    let address = |at: usize| Address::parse(&format!("127.0.0.1:{}", ports[at])).unwrap();
-    let config = NodeConfig {
-        listen: address(0),
-        peer_listen: address(1),
-        http_listen: Some(address(2)),
-        archive,
-        ..NodeConfig::new(directory)
-    };
-    let store = Arc::new(MemoryStore::default());
-    let seams =
-        Seams { vfs: Disk::default().vfs(), store: OpenStore::new(move |_| Ok(store.mount())), ..Seams::default() };
-    (Node::start(config, seams).await.unwrap(), address(2), Client::connect(&address(0).to_string()).await.unwrap())
+async fn start(archive: ArchiveConfig) -> (TestNode, Address, Client) {
+    let node = NodeBuilder::new().with_http().configure(|config| config.archive = archive).start().await;
+    let http = node.http_address();
+    let client = node.client().await;
+    (node, http, client)
 }
 
 /// Returns the status and one header of the response.
@@ -50,8 +41,7 @@ async fn positions_in_the_lost_history_are_rejected_and_earlier_ones_stay_valid(
     let directory = tempfile::tempdir().unwrap();
     let hour = Duration::from_secs(3_600);
     let url = Some(directory.path().join("archive").display().to_string());
-    let (node, http, client) =
-        start(&directory.path().join("old"), ArchiveConfig { url: url.clone(), ..ArchiveConfig::default() }).await;
+    let (mut node, http, client) = start(ArchiveConfig { url: url.clone(), ..ArchiveConfig::default() }).await;
     let config = TopicConfig { replication_factor: 1, ..TopicConfig::default() };
     client
         .create_topic_with_options(&"events".parse().unwrap(), config, TopicOptionChanges::new().index_keys())
@@ -60,20 +50,15 @@ async fn positions_in_the_lost_history_are_rejected_and_earlier_ones_stay_valid(
     let kept_tag = append(&http, "").await.1;
     let kept_cursor = read(&http, "first").await.1;
     client.archive(ArchiveRequest::Enable { interval: hour, keep: hour }).await.unwrap();
-    let point = async {
-        while client.archive(ArchiveRequest::Status).await.unwrap().point.is_none() {
-            sleep(Duration::from_millis(50)).await;
-        }
-    };
-    timeout(PATIENCE, point).await.unwrap();
+    until("the archive has a restore point", async || client.archive(ArchiveRequest::Status).await.unwrap().point)
+        .await;
     let lost_tag = append(&http, &kept_tag).await.1;
     let lost_cursor = read(&http, "first").await.1;
     let lost_end = call(&http, "GET /partitions/0", "", "etag: ").await.1;
     assert_eq!([&kept_tag, &lost_tag, &lost_end], ["\"0\"", "\"1\"", "\"2\""]);
     node.stop().await;
 
-    let (node, http, client) =
-        start(&directory.path().join("new"), ArchiveConfig { restore_from: url, ..ArchiveConfig::default() }).await;
+    let (mut node, http, client) = start(ArchiveConfig { restore_from: url, ..ArchiveConfig::default() }).await;
     client.key(&"events".parse().unwrap(), "a").get().await.unwrap();
     let (appended, new_tag) = append(&http, &kept_tag).await;
     assert_eq!(

@@ -19,6 +19,8 @@ use tokio::{
     time::timeout,
 };
 
+use crate::support::until;
+
 /// A timeout much longer than any response takes.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 /// Memory for a decoded response.
@@ -90,29 +92,22 @@ impl Client {
     pub(crate) async fn wait_for_leaders(&mut self, topic: &str) {
         let name = MetadataRequestTopic { name: Some(topic.to_owned()), ..MetadataRequestTopic::default() };
         let request = MetadataRequest { topics: Some(vec![name]), ..MetadataRequest::default() };
-        let led = async {
-            loop {
-                let found = self.call(12, &request).await.topics.remove(0);
-                let is_led = |partition: &_| partition_error(partition) == ErrorCode::NONE;
-                if found.error_code == ErrorCode::NONE && found.partitions.iter().all(is_led) {
-                    return;
-                }
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
-        timeout(PATIENCE, led).await.unwrap();
+        until(&format!("all partitions of {topic} have a leader"), async || {
+            let found = self.call(12, &request).await.topics.remove(0);
+            let is_led = |partition: &_| partition_error(partition) == ErrorCode::NONE;
+            found.error_code == ErrorCode::NONE && found.partitions.iter().all(is_led)
+        })
+        .await;
     }
 }
 
 impl Client {
     /// Waits until partitions accept Kafka batches, which happens shortly after a cluster forms.
     pub(crate) async fn wait_for_level(&mut self, topic: &str) {
-        let risen = async {
-            while self.produce(topic, 0, NO_BATCH).await.error_code == ErrorCode::NOT_ENOUGH_REPLICAS {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
-        timeout(PATIENCE, risen).await.unwrap();
+        until(&format!("{topic} accepts Kafka batches"), async || {
+            self.produce(topic, 0, NO_BATCH).await.error_code != ErrorCode::NOT_ENOUGH_REPLICAS
+        })
+        .await;
     }
 }
 
@@ -166,16 +161,4 @@ pub(crate) fn records(partition: &FetchResponsePartition) -> Vec<(u64, String)> 
         }
     }
     found
-}
-
-/// Repeats an attempt until it returns something.
-pub(crate) async fn eventually<T>(mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
-    let deadline = tokio::time::Instant::now() + PATIENCE;
-    loop {
-        if let Some(found) = attempt().await {
-            return found;
-        }
-        assert!(tokio::time::Instant::now() < deadline, "no attempt succeeded");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
 }

@@ -19,9 +19,10 @@ use tokio::{
 };
 
 use crate::{
-    client::{Client, PATIENCE, eventually, fetch, leader_epoch},
+    client::{Client, PATIENCE, fetch, leader_epoch},
     lookups::ask,
     server::Server,
+    support::until,
     topic_configs::{change, create},
     validation::{batch_of, fetch_as_older_client},
 };
@@ -117,11 +118,11 @@ impl Partition {
     }
 
     async fn wait_for(&mut self, expected: &str) {
-        let deadline = tokio::time::Instant::now() + 3 * PATIENCE;
-        while self.read().await != expected && tokio::time::Instant::now() < deadline {
-            sleep(Duration::from_millis(100)).await;
-        }
-        assert_eq!(self.read().await, expected);
+        until(&format!("the partition holds {expected:?}"), async || {
+            let found = self.read().await;
+            if found == expected { Ok(()) } else { Err(found) }
+        })
+        .await;
     }
 
     async fn keeps(&mut self, expected: &str) {
@@ -142,7 +143,7 @@ impl Partition {
     /// Waits until the node reports the condition with this text, or no longer reports it.
     async fn wait_for_condition(&self, text: Option<&str>) {
         let sdk = self.server.sdk().await;
-        eventually(async || {
+        until(&format!("the compaction condition is {text:?}"), async || {
             let conditions = sdk.conditions().await.unwrap();
             let found = conditions.iter().find(|condition| condition.kind == "compaction");
             assert!(found.is_none_or(|condition| !condition.unhealthy));
@@ -166,7 +167,10 @@ async fn sealed_segments_are_compacted_once_the_dirty_ratio_is_reached() {
     partition.append(&large("b")).await;
     partition.write("c=1").await;
     partition.wait_for("1a 3b 4c").await;
-    eventually(async || partition.metric("removed_records_total").await.filter(|count| *count == 2.0)).await;
+    until("two records are counted as removed", async || {
+        partition.metric("removed_records_total").await.filter(|count| *count == 2.0)
+    })
+    .await;
     assert!(partition.metric("clean_bytes{topic=\"orders\"}").await > Some(700_000.0));
     assert!(partition.metric("read_bytes_total").await > partition.metric("written_bytes_total").await);
 
@@ -323,7 +327,10 @@ async fn a_failed_pass_raises_a_condition_and_is_retried() {
     partition.server.disk.set_capacity(Some(512 << 20));
     // The node measures the free space periodically.
     let sdk = partition.server.sdk().await;
-    eventually(async || sdk.conditions().await.unwrap().into_iter().find(|found| found.kind == "disk_full")).await;
+    until("the node reports a full disk", async || {
+        sdk.conditions().await.unwrap().into_iter().find(|found| found.kind == "disk_full")
+    })
+    .await;
     partition.set(EAGER).await;
     partition.wait_for_condition(Some("partition 0 of orders has failed and will be retried: the disk")).await;
     assert_eq!(partition.metric("failed_partitions").await, Some(1.0));

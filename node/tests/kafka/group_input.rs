@@ -20,10 +20,11 @@ use quorate_record::ProducerStamp;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::{
-    client::{Client, PATIENCE, batch, eventually},
+    client::{Client, PATIENCE, batch},
     groups::{GROUP, commit, committed, connect_to_coordinator},
     nodes::Nodes,
     server::Server,
+    support::until,
 };
 
 fn group(name: &str) -> Name {
@@ -159,7 +160,10 @@ async fn negative_offsets_and_free_form_names_survive_a_restart() {
     assert_eq!(committed(&mut Client::connect(&address).await).await.0, -2);
 
     let mut member = sdk.group_consumer(&group(GROUP), [orders()]).from(Position::First).build().await.unwrap();
-    let first = eventually(async || member.poll(PATIENCE).await.unwrap().first().map(|record| record.offset)).await;
+    let first = until("the member receives a record", async || {
+        member.poll(PATIENCE).await.unwrap().first().map(|record| record.offset)
+    })
+    .await;
     assert_eq!(first, 0, "a native member starts at its configured position");
     member.poll(Duration::ZERO).await.unwrap();
     member.commit().await.unwrap();

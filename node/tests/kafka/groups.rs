@@ -16,14 +16,12 @@ use quorate_kafka_protocol::{
 };
 use quorate_node::{Build, Levels};
 use quorate_testing::Cluster;
-use tokio::{
-    io::AsyncWriteExt,
-    time::{sleep, timeout},
-};
+use tokio::io::AsyncWriteExt;
 
 use crate::{
-    client::{Client, PATIENCE, eventually},
+    client::{Client, PATIENCE},
     server::Server,
+    support::until,
 };
 
 pub(crate) const GROUP: &str = "billing";
@@ -115,15 +113,11 @@ impl Member {
 
     /// Sends heartbeats until one gets this response.
     async fn beat_until(&mut self, expected: ErrorCode) {
-        let began = Instant::now();
-        loop {
+        until(&format!("a heartbeat gets {expected}"), async || {
             let found = self.beat().await;
-            if found == expected {
-                return;
-            }
-            assert!(began.elapsed() < PATIENCE, "{found}, not {expected}");
-            sleep(Duration::from_millis(100)).await;
-        }
+            if found == expected { Ok(()) } else { Err(found) }
+        })
+        .await;
     }
 
     async fn commit(&mut self, offset: i64, metadata: &str) -> ErrorCode {
@@ -137,17 +131,15 @@ impl Member {
 /// Asks for the coordinator until there is one, and connects to it.
 pub(crate) async fn connect_to_coordinator(bootstrap: &mut Client) -> Client {
     let request = FindCoordinatorRequest { coordinator_keys: vec![GROUP.to_owned()], ..Default::default() };
-    let found = async {
-        loop {
-            let found = bootstrap.call(6, &request).await.coordinators.remove(0);
-            if found.error_code == ErrorCode::NONE {
-                return found;
-            }
-            assert_eq!(found.error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE, "{:?}", found.error_message);
-            sleep(Duration::from_millis(20)).await;
+    let found = until("the group has a coordinator", async || {
+        let found = bootstrap.call(6, &request).await.coordinators.remove(0);
+        if found.error_code == ErrorCode::NONE {
+            return Some(found);
         }
-    };
-    let found = timeout(PATIENCE, found).await.unwrap();
+        assert_eq!(found.error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE, "{:?}", found.error_message);
+        None
+    })
+    .await;
     Client::connect(&quorate::Address::parse(&format!("{}:{}", found.host, found.port)).unwrap()).await
 }
 
@@ -338,16 +330,12 @@ async fn a_member_that_leaves_and_goes_at_once_has_left() {
     member.session_timeout_ms = 600_000;
     assert_eq!(member.join().await, ErrorCode::NONE);
     assert!(member.sync().await.is_ok());
-    let began = Instant::now();
     let leave = LeaveGroupRequest { group_id: GROUP.to_owned(), member_id: member.id.clone(), members: Vec::new() };
     member.client.send(2, &leave).await;
     drop(member);
     let sdk = server.sdk().await;
     // Nothing was committed, so the group is deleted when its last member leaves.
-    while !sdk.groups().await.unwrap().is_empty() {
-        assert!(began.elapsed() < PATIENCE, "the member has not left");
-        sleep(Duration::from_millis(20)).await;
-    }
+    until("the member has left", async || sdk.groups().await.unwrap().is_empty()).await;
     server.stop().await;
 }
 
@@ -432,23 +420,21 @@ async fn persist(
     member: &mut Member,
     ask: impl AsyncFn(&mut Member) -> ErrorCode,
 ) {
-    let began = Instant::now();
-    loop {
-        member.client = timeout(PATIENCE, connect_to_living_coordinator(bootstrap, killed)).await.unwrap();
+    until("the coordinator accepts the request", async || {
+        member.client = connect_to_living_coordinator(bootstrap, killed).await;
         match ask(member).await {
-            ErrorCode::NONE => return,
-            ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE => {}
+            ErrorCode::NONE => Ok(()),
+            code @ (ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE) => Err(code),
             other => panic!("{other}: the member must neither join again nor be forgotten"),
         }
-        assert!(began.elapsed() < PATIENCE);
-        sleep(Duration::from_millis(50)).await;
-    }
+    })
+    .await;
 }
 
 /// The killed node is still advertised until the others detect the failure, and may briefly accept connections.
 pub(crate) async fn connect_to_living_coordinator(bootstrap: &mut Client, killed: Option<u16>) -> Client {
     let request = FindCoordinatorRequest { key: GROUP.to_owned(), ..FindCoordinatorRequest::default() };
-    let found = eventually(async || {
+    let found = until("a running node is the coordinator", async || {
         let found = bootstrap.call(3, &request).await;
         (found.error_code == ErrorCode::NONE && killed.map(i32::from) != Some(found.port)).then_some(found)
     })

@@ -11,11 +11,12 @@ use quorate_kafka_protocol::{
 use quorate_node::{Build, PeerVersions};
 use quorate_record::ProducerStamp;
 use quorate_testing::Cluster;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::{
-    client::{Client, PATIENCE, batch, eventually, fetch, produce},
+    client::{Client, PATIENCE, batch, fetch, produce},
     nodes::Nodes,
+    support::until,
 };
 
 const NODES: u16 = 3;
@@ -41,16 +42,24 @@ async fn brokers(client: &mut Client) -> BTreeSet<Address> {
 }
 
 async fn coordinator(client: &mut Client) -> Address {
-    let began = Instant::now();
     let request = FindCoordinatorRequest { key: "group".to_owned(), ..FindCoordinatorRequest::default() };
-    loop {
+    until("the group has a coordinator", async || {
         let found = client.call(3, &request).await;
-        if found.error_code == ErrorCode::NONE {
-            return address(&found.host, found.port);
-        }
-        assert!(began.elapsed() < PATIENCE, "{found:?}");
-        sleep(PAUSE).await;
-    }
+        if found.error_code == ErrorCode::NONE { Ok(address(&found.host, found.port)) } else { Err(found) }
+    })
+    .await
+}
+
+/// Waits until all partitions of the first topic meet a condition.
+async fn wait_for_partitions(
+    client: &mut Client,
+    what: &str,
+    is_expected: impl Fn(&MetadataResponsePartition) -> bool,
+) {
+    until(what, async || {
+        client.call(12, &MetadataRequest::default()).await.topics[0].partitions.iter().all(&is_expected)
+    })
+    .await;
 }
 
 /// Clients forget brokers that are missing from the metadata. This node's clients would then never find the other
@@ -71,16 +80,15 @@ async fn a_node_that_is_cut_off_from_the_others_still_names_them() {
     // A new cluster has Kafka group coordinators once all nodes have reported their supported levels.
     coordinator(&mut client).await;
     cluster.isolate(1).unwrap();
-    let mut until = async |expected: &dyn Fn(&MetadataResponsePartition) -> bool| {
-        let began = Instant::now();
-        while !client.call(12, &MetadataRequest::default()).await.topics[0].partitions.iter().all(expected) {
-            assert!(began.elapsed() < PATIENCE);
-            sleep(PAUSE).await;
-        }
-    };
     // The node considers the others dead, but still advertises them to clients.
-    until(&|partition| partition.offline_replicas.len() == all.len() - 1).await;
-    until(&|partition| partition.leader_id != own && partition.error_code == ErrorCode::NONE).await;
+    wait_for_partitions(&mut client, "the other replicas are offline", |partition| {
+        partition.offline_replicas.len() == all.len() - 1
+    })
+    .await;
+    wait_for_partitions(&mut client, "other nodes are named as leaders", |partition| {
+        partition.leader_id != own && partition.error_code == ErrorCode::NONE
+    })
+    .await;
     let began = Instant::now();
     let mut leaders = Vec::new();
     for _ in 0..50 {
@@ -143,12 +151,10 @@ async fn a_node_without_the_listener_is_left_out_and_may_run_an_older_build() {
     let mut inside = Client::connect(&older).await;
     let mut outside = Client::connect(&listener).await;
     inside.wait_for_leaders("spread").await;
-    let began = Instant::now();
-    let is_unled = |partition: &MetadataResponsePartition| partition.error_code == ErrorCode::LEADER_NOT_AVAILABLE;
-    while outside.call(12, &MetadataRequest::default()).await.topics[0].partitions.iter().any(is_unled) {
-        assert!(began.elapsed() < PATIENCE);
-        sleep(PAUSE).await;
-    }
+    wait_for_partitions(&mut outside, "all partitions have a leader", |partition| {
+        partition.error_code != ErrorCode::LEADER_NOT_AVAILABLE
+    })
+    .await;
     assert_eq!((brokers(&mut inside).await.len(), brokers(&mut outside).await.len()), (3, 2));
     for (version, code) in [(5, ErrorCode::LEADER_NOT_AVAILABLE), (12, ErrorCode::LISTENER_NOT_FOUND)] {
         let metadata = outside.call(version, &MetadataRequest::default()).await;
@@ -241,7 +247,7 @@ async fn a_client_that_ignores_the_leader_sees_it_change_once() {
         (partition.leader_id, partition.leader_epoch)
     };
     for is_producer in [true, false] {
-        eventually(async || {
+        until("the node names itself as the leader", async || {
             let code = match is_producer {
                 true => client.produce("led", index, batch(["one"], ProducerStamp::NONE)).await.error_code,
                 false => client.fetch(&fetch("led", [(index, 0)], PAUSE)).await[0].error_code,

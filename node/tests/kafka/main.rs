@@ -29,6 +29,8 @@ mod racks;
 mod scram_users;
 mod server;
 mod streams;
+#[path = "../support/mod.rs"]
+mod support;
 mod tiering;
 mod tools;
 mod topic_configs;

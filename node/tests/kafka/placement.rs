@@ -14,11 +14,11 @@ use quorate_kafka_protocol::{
     },
 };
 use quorate_record::ProducerStamp;
-use tokio::time::{Instant, sleep};
 
 use crate::{
-    client::{Client, PATIENCE, batch, fetch, records},
+    client::{Client, batch, fetch, records},
     nodes::Nodes,
+    support::until,
 };
 
 pub(crate) const TOPIC: &str = "orders";
@@ -52,14 +52,6 @@ async fn codes(client: &mut Client, request: &AlterPartitionReassignmentsRequest
 
 async fn elect(client: &mut Client, election_type: i8) -> ErrorCode {
     client.call(2, &election(election_type)).await.replica_election_results[0].partition_result[0].error_code
-}
-
-async fn until(what: &str, mut is_done: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + 3 * PATIENCE;
-    while !is_done().await {
-        assert!(Instant::now() < deadline, "{what}");
-        sleep(Duration::from_millis(50)).await;
-    }
 }
 
 /// Starts three nodes with a topic, and connects to each. The clients are ordered by broker id.

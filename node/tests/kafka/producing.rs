@@ -23,9 +23,10 @@ use quorate_testing::Cluster;
 use tokio::io::AsyncWriteExt;
 
 use crate::{
-    client::{Client, PATIENCE, PRODUCE, batch, eventually, fetch, produce, records},
+    client::{Client, PATIENCE, PRODUCE, batch, fetch, produce, records},
     nodes::Nodes,
     server::Server,
+    support::until,
 };
 
 fn one() -> bytes::Bytes {
@@ -206,13 +207,13 @@ async fn no_batch_overtakes_the_first_one_that_went_to_the_previous_leader() {
     // Some clients reconnect for each retry.
     let send = async |stamp| Client::connect(&address).await.produce("orders", 0, batch(["a"], stamp)).await.error_code;
     let is_led = async || (send(ProducerStamp::NONE).await == ErrorCode::NONE).then_some(());
-    eventually(&is_led).await;
+    until("the partition accepts records", &is_led).await;
     let mut client = Client::connect(&address).await;
     let init = InitProducerIdRequest::default();
     let new = client.call(4, &init).await.producer_id;
     let evicted = client.call(4, &init).await.producer_id;
     nodes.restart(0).await;
-    eventually(&is_led).await;
+    until("the partition accepts records again", &is_led).await;
     let appended = ErrorCode::NONE;
     let retry = ErrorCode::NOT_ENOUGH_REPLICAS;
     let steps = [(new, 1, retry), (evicted, 7, retry), (new, 0, appended), (new, 1, appended), (evicted, 7, appended)];

@@ -10,8 +10,9 @@ use quorate_kafka_protocol::{
 use quorate_record::ProducerStamp;
 
 use crate::{
-    client::{Client, FETCH, PATIENCE, batch, eventually, fetch, records},
+    client::{Client, FETCH, PATIENCE, batch, fetch, records},
     nodes::Nodes,
+    support::until,
 };
 
 /// A connection to a node. Its rack is named after its index.
@@ -40,7 +41,7 @@ async fn leader_and_follower() -> (Nodes, Broker, Broker) {
     sdk.create_topic(&TopicName::parse("orders").unwrap(), config).await.unwrap();
     let mut client = Client::connect(&nodes.config(0).listen).await;
     let everything = MetadataRequest { topics: None, ..MetadataRequest::default() };
-    let (brokers, replicas) = eventually(async || {
+    let (brokers, replicas) = until("the first replica leads and all are in sync", async || {
         let mut found = client.call(12, &everything).await;
         let partition = found.topics.pop()?.partitions.remove(0);
         // Leadership stays with the first replica.
@@ -56,7 +57,7 @@ async fn leader_and_follower() -> (Nodes, Broker, Broker) {
     let mut leader = connect(replicas[0]).await;
     leader.client.wait_for_level("orders").await;
     // If its node has stalled meanwhile, the first replica leads again only after balancing.
-    let produced = eventually(async || {
+    let produced = until("the first replica accepts the record", async || {
         let produced = leader.client.produce("orders", 0, batch(["one"], ProducerStamp::NONE)).await;
         (produced.error_code != ErrorCode::NOT_LEADER_OR_FOLLOWER).then_some(produced)
     })
@@ -64,7 +65,7 @@ async fn leader_and_follower() -> (Nodes, Broker, Broker) {
     assert_eq!(produced.error_code, ErrorCode::NONE);
     let mut follower = connect(replicas[1]).await;
     let rack = follower.rack.clone();
-    eventually(async || {
+    until("the follower is preferred and has the record", async || {
         let is_preferred = leader.fetch(&rack, 0).await.preferred_read_replica == follower.id;
         (is_preferred && follower.fetch(&rack, 0).await.high_watermark == 1).then_some(())
     })
@@ -94,7 +95,8 @@ async fn a_follower_serves_the_clients_in_its_rack() {
     assert_eq!((beyond.error_code, beyond.preferred_read_replica), (ErrorCode::OFFSET_NOT_AVAILABLE, leader.id));
     // The leader first has a majority confirm its end, and gives a retriable error until it does.
     let is_final = |found: &FetchResponsePartition| found.error_code != ErrorCode::NOT_LEADER_OR_FOLLOWER;
-    let beyond = eventually(async || Some(leader.fetch(&near, 9).await).filter(is_final)).await;
+    let beyond =
+        until("the leader confirms its end", async || Some(leader.fetch(&near, 9).await).filter(is_final)).await;
     assert_eq!((beyond.error_code, beyond.preferred_read_replica), (ErrorCode::OFFSET_OUT_OF_RANGE, -1));
     for (epoch, expected) in [(0, ErrorCode::FENCED_LEADER_EPOCH), (i32::MAX, ErrorCode::UNKNOWN_LEADER_EPOCH)] {
         let mut request = from_rack(&near, 0, Duration::ZERO);
@@ -108,7 +110,7 @@ async fn a_follower_serves_the_clients_in_its_rack() {
 async fn the_leader_serves_a_rack_whose_follower_is_down() {
     let (mut nodes, mut leader, follower) = leader_and_follower().await;
     nodes.stop_one(follower.index).await;
-    eventually(async || records(&leader.fetch(&follower.rack, 0).await).pop()).await;
+    until("the leader serves the record itself", async || records(&leader.fetch(&follower.rack, 0).await).pop()).await;
     nodes.stop().await;
 }
 
@@ -119,8 +121,10 @@ async fn a_follower_that_is_cut_off_sends_its_clients_away() {
         nodes.stop_one(index).await;
     }
     let rack = follower.rack.clone();
-    eventually(async || (follower.fetch(&rack, 1).await.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER).then_some(()))
-        .await;
+    until("the follower rejects the fetch", async || {
+        follower.fetch(&rack, 1).await.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER
+    })
+    .await;
     nodes.stop().await;
 }
 
@@ -135,14 +139,15 @@ async fn a_new_leader_rejects_a_fetch_for_an_earlier_epoch() {
         [clients[0].fetch(&request).await[0].error_code, clients[1].fetch(&request).await[0].error_code]
     };
     for (epoch, expected) in [(-1, ErrorCode::NONE), (0, ErrorCode::NONE), (1, ErrorCode::FENCED_LEADER_EPOCH)] {
-        eventually(async || codes(epoch).await.contains(&expected).then_some(())).await;
+        until(&format!("a fetch in epoch {epoch} gets {expected}"), async || codes(epoch).await.contains(&expected))
+            .await;
     }
     let mut request = from_rack("", 0, Duration::ZERO);
     request.topics[0].partitions[0].current_leader_epoch = 1;
     let topics = clients[0].call(12, &MetadataRequest { topics: None, ..MetadataRequest::default() }).await.topics;
     let topic = topics.iter().find(|topic| topic.name.as_ref() == Some(&request.topics[0].topic));
     request.topics[0].topic_id = topic.unwrap().topic_id;
-    eventually(async || {
+    until("the response names a later epoch", async || {
         let responses = [clients[0].call(16, &request).await, clients[1].call(16, &request).await];
         let mut partitions = responses.iter().map(|response| &response.responses[0].partitions[0]);
         let fenced = partitions.find(|partition| partition.error_code == ErrorCode::FENCED_LEADER_EPOCH)?;

@@ -1,23 +1,18 @@
 //! A single-node cluster that starts quickly.
 
-use std::{path::Path, sync::Arc, time::Duration};
-
 use quorate::{Address, Client, TopicConfig, TopicName};
 use quorate_cluster_config::NodeConfig;
 use quorate_faulty_vfs::Disk;
 use quorate_kafka_protocol::{ErrorCode, messages::FindCoordinatorRequest};
-use quorate_node::{Build, MemoryStore, Node, OpenStore, Seams};
-use tempfile::TempDir;
-use tokio::time::{sleep, timeout};
+use quorate_node::Build;
 
-use crate::client::PATIENCE;
+use crate::support::{NodeBuilder, TestNode, until};
 
 pub(crate) struct Server {
     pub(crate) address: Address,
     /// The disk of its logs.
     pub(crate) disk: Disk,
-    node: Node,
-    directory: TempDir,
+    node: TestNode,
 }
 
 impl Server {
@@ -31,23 +26,9 @@ impl Server {
 
     /// A node that claims to be another build.
     pub(crate) async fn built(build: Build, configure: impl FnOnce(&mut NodeConfig)) -> Self {
-        let directory = tempfile::tempdir().unwrap();
-        let ports = quorate_testing::free_ports(2).unwrap();
-        let address = |port: u16| Address::parse(&format!("127.0.0.1:{port}")).unwrap();
-        let mut config = NodeConfig::new(directory.path());
-        config.listen = address(ports[0]);
-        config.peer_listen = address(ports[1]);
-        config.http_listen = None;
-        configure(&mut config);
-        let disk = Disk::default();
-        let store = Arc::new(MemoryStore::default());
-        let address = config.listen.clone();
-        let store = OpenStore::new(move |_: &Path| Ok(store.mount()));
-        let node = Node::start(config, Seams { vfs: disk.vfs(), store, build, ..Seams::default() }).await.unwrap();
-        let server = Self { address, disk, node, directory };
-        // The node accepts requests once it is registered.
-        server.sdk().await.cluster_info().await.unwrap();
-        server
+        let node = NodeBuilder::new().with_build(build).configure(configure).start().await;
+        node.until_serving().await;
+        Self { address: node.config.listen.clone(), disk: node.disk.clone(), node }
     }
 
     pub(crate) async fn sdk(&self) -> Client {
@@ -56,7 +37,7 @@ impl Server {
 
     /// Returns a client connected through the admin socket.
     pub(crate) async fn owner(&self) -> Client {
-        Client::builder().admin_socket(self.directory.path().join("admin.sock")).connect().await.unwrap()
+        self.node.owner().await
     }
 
     /// Creates a topic whose leaders accept batches, and returns a Kafka client.
@@ -73,15 +54,11 @@ impl Server {
     pub(crate) async fn coordinates(&self, group: &str) {
         let mut client = crate::client::Client::connect(&self.address).await;
         let request = FindCoordinatorRequest { key: group.to_owned(), ..FindCoordinatorRequest::default() };
-        let found = async {
-            while client.call(3, &request).await.error_code != ErrorCode::NONE {
-                sleep(Duration::from_millis(20)).await;
-            }
-        };
-        timeout(PATIENCE, found).await.unwrap();
+        until("the group has a coordinator", async || client.call(3, &request).await.error_code == ErrorCode::NONE)
+            .await;
     }
 
-    pub(crate) async fn stop(self) {
+    pub(crate) async fn stop(mut self) {
         self.node.stop().await;
     }
 }

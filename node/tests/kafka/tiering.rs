@@ -6,8 +6,9 @@ use quorate::{ArchiveRequest, Record, TopicConfig, TopicName, TopicOptionChanges
 use quorate_kafka_protocol::ErrorCode;
 
 use crate::{
-    client::{Client, PATIENCE, eventually, fetch, records},
+    client::{Client, PATIENCE, fetch, records},
     server::Server,
+    support::until,
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -29,13 +30,15 @@ async fn a_partition_that_cannot_be_downloaded_does_not_hold_back_the_others() {
         sdk.append(&name).partition(0).records([record]).await.unwrap();
     }
     sdk.append(&name).partition(1).records([Record::new("recent", 1)]).await.unwrap();
-    eventually(async || (sdk.topic(&name).await.unwrap().partitions[0].replicas[0].log_bytes < 2 << 20).then_some(()))
-        .await;
+    until("the local log shrinks", async || {
+        sdk.topic(&name).await.unwrap().partitions[0].replicas[0].log_bytes < 2 << 20
+    })
+    .await;
 
     let mut client = Client::connect(&server.address).await;
     let away = archive.path().join("away");
     std::fs::rename(&location, &away).unwrap();
-    let failed = eventually(async || {
+    let failed = until("the fetch from the missing archive fails", async || {
         let partitions = client.fetch(&fetch("events", [(0, 0), (1, 0)], PATIENCE)).await;
         assert_eq!(records(&partitions[1]), [(0, "recent".to_owned())]);
         Some(partitions[0].error_code).filter(|code| *code != ErrorCode::NONE)
@@ -43,7 +46,7 @@ async fn a_partition_that_cannot_be_downloaded_does_not_hold_back_the_others() {
     assert_eq!(failed.await, ErrorCode::KAFKA_STORAGE_ERROR);
 
     std::fs::rename(&away, &location).unwrap();
-    let first = eventually(async || {
+    let first = until("the fetch from the archive succeeds", async || {
         let partition = client.fetch(&fetch("events", [(0, 3)], PATIENCE)).await.remove(0);
         (partition.error_code == ErrorCode::NONE).then(|| (partition.log_start_offset, records(&partition).remove(0)))
     });

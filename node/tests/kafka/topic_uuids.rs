@@ -10,10 +10,11 @@ use quorate_kafka_protocol::{
 use quorate_node::Levels;
 
 use crate::{
-    client::{Client, eventually, fetch},
+    client::{Client, fetch},
     groups::{GROUP, connect_to_coordinator},
     nodes::Nodes,
     server::Server,
+    support::until,
 };
 
 async fn uuid(client: &mut Client, name: &str) -> u128 {
@@ -54,7 +55,10 @@ async fn an_upgrade_changes_only_the_uuids_of_later_topics() {
     let address = nodes.config(0).listen.clone();
     let sdk = nodes.sdk(&address).await;
     let create_at = async |level, name| {
-        eventually(async || (sdk.cluster_info().await.ok()?.metadata_level >= level).then_some(())).await;
+        until(&format!("the metadata level is {level}"), async || {
+            (sdk.cluster_info().await.ok()?.metadata_level >= level).then_some(())
+        })
+        .await;
         let config = TopicConfig { partitions: 1, replication_factor: 1, ..TopicConfig::default() };
         sdk.create_topic(&TopicName::parse(name).unwrap(), config).await.unwrap();
         uuid(&mut Client::connect(&address).await, name).await

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use quorate::{NodeId, TopicConfig, TopicName};
 use quorate_node::Build;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
-use crate::nodes::{Nodes, PATIENCE, PAUSE};
+use crate::{nodes::Nodes, support::until};
 
 /// Four times as long as a node may fail to respond to pings.
 const BUSY_FOR: Duration = Duration::from_secs(2);
@@ -32,11 +32,10 @@ async fn a_busy_node_keeps_its_leaderships_and_one_that_hangs_loses_them() {
     assert_eq!(leaders().await[led_by_2].1, before[led_by_2].1);
 
     let hanging = nodes.block_workers(2);
-    let began = Instant::now();
-    while leaders().await[led_by_2].0.is_none_or(|leader| leader == NodeId(2)) {
-        assert!(began.elapsed() < PATIENCE, "the partition has no new leader");
-        sleep(PAUSE).await;
-    }
+    until("the partition has a new leader", async || {
+        leaders().await[led_by_2].0.is_some_and(|leader| leader != NodeId(2))
+    })
+    .await;
     drop(hanging);
     nodes.stop_all().await;
 }

@@ -1,14 +1,17 @@
 //! Key discovery under mutual TLS: a node lacks the key of a peer that joined while it was down.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use quorate::{NodeId, TopicConfig, TopicName};
 use quorate_metadata::{PeersRow, Row};
 use quorate_node::Build;
 use quorate_raft::KvBatch;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-use crate::nodes::{Nodes, PATIENCE, metadata_leader};
+use crate::{
+    nodes::{Nodes, metadata_leader},
+    support::{PATIENCE, until},
+};
 
 /// The store entries that contain node keys: the keyring in use, and the metadata row. See
 /// `node/cluster/src/peers/keyring.rs` and `raft/src/metadata/machine.rs`.
@@ -24,12 +27,8 @@ async fn a_node_learns_the_key_of_the_leader_from_the_others() {
     let store = nodes.store(behind);
     let is_sealed = |saved: &[u8]| bincode::deserialize::<PeersRow>(saved).unwrap().is_sealed();
     // A node saves its keyring shortly after its metadata changes.
-    let adopted = async {
-        while !store.get(TRUSTED).unwrap().is_some_and(|saved| is_sealed(&saved)) {
-            sleep(Duration::from_millis(20)).await;
-        }
-    };
-    timeout(PATIENCE, adopted).await.unwrap();
+    until("the node saves its keyring", async || store.get(TRUSTED).unwrap().is_some_and(|saved| is_sealed(&saved)))
+        .await;
     nodes.stop(behind).await;
     let mut row: PeersRow = bincode::deserialize(&store.get(TRUSTED).unwrap().unwrap()).unwrap();
     assert!(row.is_sealed() && row.keys.remove(&NodeId(leader)).is_some());

@@ -9,5 +9,7 @@ mod eavesdropper;
 mod key_discovery;
 mod moved_nodes;
 mod nodes;
+#[path = "../support/mod.rs"]
+mod support;
 mod tls_migration;
 mod unknown_peers;

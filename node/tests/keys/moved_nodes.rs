@@ -4,13 +4,13 @@ use quorate::Address;
 use quorate_cluster_config::NodeConfig;
 use quorate_node::Build;
 
-use crate::nodes::{Nodes, new_addresses};
+use crate::{nodes::Nodes, support::free_addresses};
 
 /// Gives these stopped nodes new addresses. Returns their peer addresses.
 fn relocate(nodes: &mut Nodes, moved: &[u64]) -> Vec<Address> {
     let relocate = |node: &u64| {
         let config = nodes.config(*node);
-        [config.listen, config.peer_listen] = new_addresses();
+        [config.listen, config.peer_listen] = free_addresses();
         config.peer_listen.clone()
     };
     moved.iter().map(relocate).collect()

@@ -11,9 +11,9 @@ use std::{
 use futures::StreamExt;
 use quorate::{NodeId, PeersState, Position, Record, TopicConfig, TopicName};
 use quorate_node::{Build, Levels, PeerVersions};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use crate::nodes::{Nodes, PATIENCE};
+use crate::{nodes::Nodes, support::until};
 
 /// Records that are appended between two steps, so that each of them happens under load.
 const RECORDS: u64 = 200;
@@ -22,12 +22,8 @@ const RECORDS: u64 = 200;
 async fn a_cluster_under_load_is_sealed_without_a_lost_or_failed_append_and_opened_again() {
     let mut nodes = Nodes::start(|_| Build::default()).await;
     nodes.append_marker("before").await;
-    let began = Instant::now();
     // An append waits for one of the followers only.
-    while nodes.net.count() < 20 {
-        assert!(began.elapsed() < PATIENCE, "each record goes to two followers: {}", nodes.net.count());
-        sleep(Duration::from_millis(20)).await;
-    }
+    until("each record has gone to two followers", async || nodes.net.count() >= 20).await;
 
     let client = nodes.client(2).await;
     let topic = TopicName::parse("load").unwrap();
@@ -36,11 +32,11 @@ async fn a_cluster_under_load_is_sealed_without_a_lost_or_failed_append_and_open
     let producer = client.producer(&topic).build().await.unwrap();
     let ends = Arc::new(AtomicBool::new(false));
     let appended = Arc::new(AtomicU64::new(0));
-    let until = ends.clone();
+    let is_ending = ends.clone();
     let count = appended.clone();
     let load = tokio::spawn(async move {
         let mut slowest = Duration::ZERO;
-        while !until.load(SeqCst) {
+        while !is_ending.load(SeqCst) {
             let began = Instant::now();
             let number = count.load(SeqCst);
             let record = Record::new(number.to_string(), 0).with_key(number.to_string());
@@ -51,12 +47,12 @@ async fn a_cluster_under_load_is_sealed_without_a_lost_or_failed_append_and_open
         slowest
     });
     let more = async || {
-        let began = Instant::now();
         let wanted = appended.load(SeqCst) + RECORDS;
-        while appended.load(SeqCst) < wanted {
-            assert!(began.elapsed() < PATIENCE && !load.is_finished());
-            sleep(Duration::from_millis(5)).await;
-        }
+        until("more records are appended", async || {
+            assert!(!load.is_finished(), "the producer has stopped");
+            appended.load(SeqCst) >= wanted
+        })
+        .await;
     };
     more().await;
     nodes.seal().await;
@@ -114,15 +110,11 @@ async fn a_cluster_with_a_node_of_an_older_build_goes_on_and_says_which_one_is_t
 async fn the_keys_of_all_nodes_are_listed_and_never_change() {
     let mut nodes = Nodes::start(|_| Build::default()).await;
     let client = nodes.client(1).await;
-    let began = Instant::now();
-    let keys = loop {
+    let keys = until("all nodes have registered their keys", async || {
         let keys = client.peers().await.unwrap().keys;
-        if keys.len() == 3 {
-            break keys;
-        }
-        assert!(began.elapsed() < PATIENCE, "{keys:?}");
-        sleep(Duration::from_millis(20)).await;
-    };
+        if keys.len() == 3 { Ok(keys) } else { Err(keys) }
+    })
+    .await;
     assert!(keys.keys().copied().eq((1..=3).map(NodeId)));
     nodes.stop(2).await;
     nodes.start_again(2).await;

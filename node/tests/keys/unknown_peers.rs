@@ -1,6 +1,6 @@
 //! The responses of the peer port to unknown and removed nodes in a cluster with mutual TLS.
 
-use std::{path::Path, time::Duration};
+use std::path::Path;
 
 use crc32c::crc32c;
 use quorate::{Address, ClusterId, Departure, NodeId};
@@ -12,10 +12,13 @@ use quorate_protocol::{
 use rcgen::{CertificateParams, KeyPair};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
-    time::{Instant, sleep, timeout},
+    time::timeout,
 };
 
-use crate::nodes::{Nodes, PATIENCE, metadata_leader};
+use crate::{
+    nodes::{Nodes, metadata_leader},
+    support::{PATIENCE, until},
+};
 
 /// The response to a removed node.
 const REMOVED: u8 = 5;
@@ -94,11 +97,7 @@ async fn a_stranger_gets_no_byte_and_a_removed_node_is_refused_under_every_id() 
     client.remove_node(NodeId(gone), Some(Departure::Serving)).await.unwrap();
     let why = timeout(PATIENCE, nodes.running(gone).expelled()).await.unwrap();
     assert_eq!(why, Expulsion::Removed);
-    let began = Instant::now();
-    while client.cluster_info().await.unwrap().nodes.len() > 2 {
-        assert!(began.elapsed() < PATIENCE);
-        sleep(Duration::from_millis(20)).await;
-    }
+    until("the node is removed", async || client.cluster_info().await.unwrap().nodes.len() <= 2).await;
     let removed = tls(&saved_key(nodes.directory(gone)));
     for claims in [None, Some(1), Some(2), Some(3), Some(4)] {
         for purpose in [0, 1] {

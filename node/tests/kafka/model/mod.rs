@@ -15,10 +15,7 @@ use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::time::sleep;
 
 use self::log::{Entry, Log, State};
-use crate::{
-    client::{Client, eventually},
-    server::Server,
-};
+use crate::{client::Client, server::Server, support::until};
 
 const SECOND: Duration = Duration::from_secs(1);
 const KEYS: [&str; 4] = ["a", "b", "c", "d"];
@@ -72,8 +69,10 @@ impl Run {
         }
         log.entries.push(Entry { offset: log.end, key, value, timestamp_ms, state });
         log.end += 1;
-        eventually(async || (self.sdk.offset(name, partition, OffsetQuery::Last).await == Ok(log.end)).then_some(()))
-            .await;
+        until("the log ends after the record", async || {
+            self.sdk.offset(name, partition, OffsetQuery::Last).await == Ok(log.end)
+        })
+        .await;
     }
 
     async fn transact(&mut self) {
@@ -128,8 +127,10 @@ impl Run {
         let drops_tombstones = self.random.random_bool(0.5) && self.set("delete.retention.ms", 0).await;
         for _ in 0..=u8::from(drops_tombstones) {
             let job = self.sdk.compact(&self.topic.name).await.unwrap();
-            eventually(async || job.status().await.unwrap().iter().all(|(_, info)| info.is_compacted).then_some(()))
-                .await;
+            until("all partitions are compacted", async || {
+                job.status().await.unwrap().iter().all(|(_, info)| info.is_compacted)
+            })
+            .await;
             sleep(SECOND).await;
         }
         assert!(self.set("delete.retention.ms", 86_400_000).await);
@@ -151,7 +152,7 @@ impl Run {
         sleep(3 * SECOND).await;
         for (partition, log) in (0..).zip(&mut self.logs).filter(|_| deletes && !self.options.is_protected()) {
             let first = async || self.sdk.offset(&self.topic.name, partition, OffsetQuery::First).await.unwrap();
-            eventually(async || (first().await == log.end).then_some(())).await;
+            until("retention empties the partition", async || first().await == log.end).await;
             log.trim(log.end);
         }
         assert!(self.set("retention.ms", -1).await);

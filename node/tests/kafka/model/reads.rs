@@ -17,7 +17,10 @@ use super::{
     KEYS, Run, SECOND,
     log::{Entry, Seen},
 };
-use crate::client::{PATIENCE, eventually, fetch};
+use crate::{
+    client::{PATIENCE, fetch},
+    support::until,
+};
 
 /// The position and the mask of the flag of a marker in the header of a batch.
 const CONTROL: (usize, u8) = (22, 0x20);
@@ -191,7 +194,7 @@ impl Run {
         }
         // These use the offsets that the nodes report periodically.
         let total: u64 = lags.values().map(|lag| lag.records).sum();
-        eventually(async || {
+        until("the API and the metrics report the lag", async || {
             let listed = self.get("/v1/groups").await.1;
             let metrics = self.get("/metrics").await.1;
             let series = metrics.lines().filter(|line| line.starts_with("quorate_consumer_group_lag{"));
@@ -201,6 +204,9 @@ impl Run {
         .await;
         self.sdk.reset_group(&group(), &[(offsets[0].0, Some(1 << 40))]).await.unwrap();
         assert!(self.get("/v1/groups").await.1.contains(r#""lag":null"#));
-        eventually(async || self.get("/metrics").await.1.contains("group_offsets_beyond_end 1.0").then_some(())).await;
+        until("the metrics report the offset beyond the end", async || {
+            self.get("/metrics").await.1.contains("group_offsets_beyond_end 1.0")
+        })
+        .await;
     }
 }

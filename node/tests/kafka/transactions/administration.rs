@@ -11,18 +11,16 @@ use super::{
     offsets::NO_MEMBER,
     producer::{ID, OK, Producer, TOPIC, V1, V2, connect, coordinator, describe, find_coordinator, start},
 };
-use crate::{
-    client::{Client, eventually},
-    groups::GROUP,
-    permissions::log_in,
-    server::Server,
-};
+use crate::{client::Client, groups::GROUP, permissions::log_in, server::Server, support::until};
 
 const DENIED: ErrorCode = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
 
 /// Returns each listed id with its state.
 async fn list(client: &mut Client, request: &ListTransactionsRequest) -> Vec<String> {
-    let listed = eventually(async || Some(client.call(1, request).await).filter(|got| got.error_code == OK)).await;
+    let listed = until("the transactions are listed", async || {
+        Some(client.call(1, request).await).filter(|got| got.error_code == OK)
+    })
+    .await;
     let line = |one: &quorate_kafka_protocol::messages::ListTransactionsResponseState| {
         format!("{} {}", one.transactional_id, one.transaction_state)
     };
@@ -64,7 +62,7 @@ async fn transactions_and_producers_are_listed_and_described() {
         assert_eq!(list(&mut client, &request).await, expected, "{request:?}");
     }
     let running = ListTransactionsRequest { duration_filter: 0, ..all() };
-    eventually(async || (list(&mut client, &running).await == ["open Ongoing"]).then_some(())).await;
+    until("only the open transaction is running", async || list(&mut client, &running).await == ["open Ongoing"]).await;
     assert_eq!(client.call(0, &in_state("Sleeping")).await.unknown_state_filters, ["Sleeping"]);
 
     let found = describe(&mut client, "open").await;

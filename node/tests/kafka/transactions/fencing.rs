@@ -10,7 +10,7 @@ use quorate_testing::Cluster;
 use super::producer::{
     COMMITTED, ID, OK, OLDEST, Producer, TOPIC, V1, V2, connect, coordinator, describe, read, settled, start,
 };
-use crate::client::{Client, eventually};
+use crate::{client::Client, support::until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_producer_aborts_the_open_transaction_and_fences_the_old_one() {
@@ -69,7 +69,10 @@ async fn a_transaction_is_aborted_after_its_timeout_and_the_producer_can_recover
         producer.epoch = -1;
         assert_eq!(producer.init().await, OK);
         producer.write(0, "late").await;
-        eventually(async || (describe(&mut client, ID).await.transaction_state == "CompleteAbort").then_some(())).await;
+        until("the transaction is aborted", async || {
+            describe(&mut client, ID).await.transaction_state == "CompleteAbort"
+        })
+        .await;
         assert_eq!(producer.produce(0, "later").await, Err(ErrorCode::INVALID_PRODUCER_EPOCH));
         assert_eq!(producer.end(true).await, ErrorCode::PRODUCER_FENCED);
         producer.timeout_ms = 60_000;
@@ -92,7 +95,7 @@ async fn a_transaction_is_committed_from_a_new_connection() {
         drop(producer);
         // This client does not wait for the response.
         connect(&server.address).await.send(versions.end, &commit).await;
-        eventually(async || (read(&mut client, 0, COMMITTED).await == ["saved"]).then_some(())).await;
+        until("the record is committed", async || read(&mut client, 0, COMMITTED).await == ["saved"]).await;
         assert_eq!(connect(&server.address).await.call(versions.end, &commit).await.error_code, OK);
         server.stop().await;
     }
@@ -143,7 +146,7 @@ async fn write_to_leaders(producer: &mut Producer, bootstrap: &Address, value: &
     for index in [0, 1] {
         let version = producer.versions.produce;
         let request = producer.producing(index, value);
-        eventually(async || {
+        until("the leader appends the record", async || {
             let response = leader(bootstrap, index).await?.call(version, &request).await;
             (response.responses[0].partition_responses[0].error_code == OK).then_some(())
         })
@@ -161,7 +164,7 @@ async fn a_transaction_continues_after_its_coordinator_is_killed() {
         let servers: Vec<_> = cluster.servers().split(',').map(|server| Address::parse(server).unwrap()).collect();
         let mut producer = Producer::start(&servers[0], ID, versions).await;
         if versions == V1 {
-            eventually(async || (producer.add(TOPIC, &[0, 1]).await == [OK; 2]).then_some(())).await;
+            until("the partitions are added", async || producer.add(TOPIC, &[0, 1]).await == [OK; 2]).await;
         }
         write_to_leaders(&mut producer, &servers[0], "before").await;
         let port = producer.client.stream.peer_addr().unwrap().port();
@@ -171,7 +174,7 @@ async fn a_transaction_continues_after_its_coordinator_is_killed() {
         let bootstrap = &servers[(killed + 1) % 3];
         write_to_leaders(&mut producer, bootstrap, "after").await;
         let commit = producer.ending(true);
-        let ended = eventually(async || {
+        let ended = until("a new coordinator ends the transaction", async || {
             let found = Some(coordinator(bootstrap, ID).await).filter(|found| found.port() != port)?;
             let mut client = connect(&found).await;
             let header = client.send(versions.end, &commit).await;
@@ -182,7 +185,7 @@ async fn a_transaction_continues_after_its_coordinator_is_killed() {
         });
         assert_eq!(ended.await, OK, "{versions:?}");
         for index in [0, 1] {
-            let mut client = eventually(async || leader(bootstrap, index).await).await;
+            let mut client = until("the partition has a leader", async || leader(bootstrap, index).await).await;
             assert_eq!(read(&mut client, index, COMMITTED).await, ["before", "after"], "{versions:?}");
         }
     }

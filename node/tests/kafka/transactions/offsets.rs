@@ -11,8 +11,9 @@ use quorate_kafka_protocol::{
 
 use super::producer::{ID, OK, OLDEST, Producer, TOPIC, V1, V2, settled, start};
 use crate::{
-    client::{Client, eventually},
+    client::Client,
     groups::{GROUP, commit},
+    support::until,
 };
 
 const UNSTABLE: (ErrorCode, i64) = (ErrorCode::UNSTABLE_OFFSET_COMMIT, -1);
@@ -49,7 +50,10 @@ impl Producer {
             topics: vec![TxnOffsetCommitRequestTopic { name: TOPIC.to_owned(), partitions: vec![partition] }],
         };
         let version = self.versions.offsets;
-        eventually(async || settled(self.client.call(version, &request).await.topics[0].partitions[0].error_code)).await
+        until("the coordinator responds to TxnOffsetCommit", async || {
+            settled(self.client.call(version, &request).await.topics[0].partitions[0].error_code)
+        })
+        .await
     }
 
     async fn commit_offset(&mut self, member: (&str, i32), offset: i64) -> ErrorCode {

@@ -15,8 +15,9 @@ use quorate_kafka_protocol::{
 use quorate_record::{ProducerStamp, is_transactional, layout};
 
 use crate::{
-    client::{Client, batch, eventually, fetch, produce, records},
+    client::{Client, batch, fetch, produce, records},
     server::Server,
+    support::until,
     validation::changed,
 };
 
@@ -78,7 +79,10 @@ pub(super) fn find_coordinator(name: &str) -> FindCoordinatorRequest {
 pub(super) async fn coordinator(bootstrap: &Address, name: &str) -> Address {
     let mut client = Client::connect(bootstrap).await;
     let request = find_coordinator(name);
-    let found = eventually(async || Some(client.call(3, &request).await).filter(|found| found.error_code == OK)).await;
+    let found = until("the transactional id has a coordinator", async || {
+        Some(client.call(3, &request).await).filter(|found| found.error_code == OK)
+    })
+    .await;
     Address::parse(&format!("{}:{}", found.host, found.port)).unwrap()
 }
 
@@ -112,7 +116,7 @@ impl Producer {
             producer_id: self.id,
             producer_epoch: self.epoch,
         };
-        let response = eventually(async || {
+        let response = until("the coordinator responds to InitProducerId", async || {
             Some(self.client.call(self.versions.init, &request).await).filter(|got| settled(got.error_code).is_some())
         })
         .await;

@@ -9,7 +9,10 @@ use quorate_kafka_protocol::{
 use quorate_record::{BatchBuilder, Compression, ProducerStamp, Record, filler};
 
 use super::producer::{COMMITTED, ID, OK, OLDEST, Producer, TOPIC, UNCOMMITTED, V1, V2, fetching, read, start};
-use crate::client::{Client, FETCH, PATIENCE, PRODUCE, batch, eventually, fetch, leader_epoch, produce, records};
+use crate::{
+    client::{Client, FETCH, PATIENCE, PRODUCE, batch, fetch, leader_epoch, produce, records},
+    support::until,
+};
 
 async fn offset_at(client: &mut Client, timestamp: i64, isolation_level: i8) -> i64 {
     let partition = ListOffsetsRequestPartition { timestamp, ..ListOffsetsRequestPartition::default() };
@@ -108,7 +111,7 @@ async fn a_batch_outside_of_its_transaction_is_rejected() {
         (Some("unknown"), producer.producing(0, "an unknown id")),
     ] {
         let request = ProduceRequest { transactional_id: name.map(str::to_owned), ..request };
-        let code = eventually(async || {
+        let code = until("the partition decides on the batch", async || {
             let code = client.call(PRODUCE, &request).await.responses[0].partition_responses[0].error_code;
             (code != ErrorCode::NOT_ENOUGH_REPLICAS).then_some(code)
         });
