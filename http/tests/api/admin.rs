@@ -4,24 +4,22 @@ use std::time::Duration;
 
 use quorate::{CommitMode, Name, Position, Record, TopicName};
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
-use crate::support::{Answer, Api};
+use crate::support::{Answer, Api, until};
 
 /// A generous timeout.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Polls until the response is as expected.
-async fn until(api: &Api, path: &str, is_good: impl Fn(&Value) -> bool) -> Value {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
+async fn wait_for_json(api: &Api, path: &str, what: &str, is_good: impl Fn(&Value) -> bool) -> Value {
+    until(what, async || {
         let answer = api.get(path).await;
         if answer.status == 200 && is_good(&answer.json()) {
-            return answer.json();
+            return Ok(answer.json());
         }
-        assert!(Instant::now() < deadline, "{path} still answers {}: {}", answer.status, answer.text());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+        Err(format!("{path} responds with {}: {}", answer.status, answer.text()))
+    })
+    .await
 }
 
 /// Asserts that an error has this status and contains this text.
@@ -61,7 +59,7 @@ async fn a_newcomer_creates_a_topic_with_one_line_and_finds_out_the_rest() {
 
     let described = api.get("/v1/topics/orders").await.json();
     assert_eq!(described["partitions"][0]["replicas"][0]["role"], "leader", "{described}");
-    let health = until(&api, "/v1/health", |health| health["healthy"] == true).await;
+    let health = wait_for_json(&api, "/v1/health", "the cluster is healthy", |health| health["healthy"] == true).await;
     assert!(health["summary"].as_str().unwrap().starts_with("The cluster is healthy: 1 node is up, and"), "{health}");
     assert_eq!(api.get("/v1/cluster").await.json()["nodes_up"], 1);
     assert_eq!(api.get("/v1/tasks").await.json()["moves"], json!([]));
@@ -142,7 +140,7 @@ async fn a_group_is_shown_with_its_lag_and_sent_elsewhere() {
         (&json!(4), &json!(6)),
         "{group}"
     );
-    let groups = until(&api, "/v1/groups", |groups| groups[0]["lag"] == 6).await;
+    let groups = wait_for_json(&api, "/v1/groups", "the group reports its lag", |groups| groups[0]["lag"] == 6).await;
     assert_eq!((&groups[0]["name"], &groups[0]["state"]), (&json!("billing"), &json!("empty")));
     assert_eq!(api.get("/v1/groups?after=billing").await.json(), json!([]));
 
@@ -157,7 +155,10 @@ async fn nodes_are_drained_and_what_harms_is_refused() {
     assert_eq!(replicas(api.call("PUT", "/v1/topics/orders", &[], "").await), Some(3));
     let drained = api.call("POST", "/v1/nodes/2/drain", &[], "").await.json();
     assert_eq!((&drained["node"], &drained["drained"]), (&json!(2), &json!(true)));
-    until(&api, "/v1/nodes", |nodes| nodes[1]["drained"] == true && nodes[1]["leaders"] == 0).await;
+    wait_for_json(&api, "/v1/nodes", "the node is drained", |nodes| {
+        nodes[1]["drained"] == true && nodes[1]["leaders"] == 0
+    })
+    .await;
     assert_eq!(api.call("POST", "/v1/nodes/2/undrain", &[], "").await.json()["drained"], false);
     assert!(api.get("/v1/nodes?keys").await.json()[0].get("key").is_some());
 

@@ -6,7 +6,7 @@ use quorate::{Name, PartitionId, Record};
 use serde_json::{Value, json};
 
 use crate::{
-    console::{post, until},
+    console::{post, wait_for_page},
     console_records::{hidden, link, shown},
     records::{NDJSON, name},
     sockets::{connect, next},
@@ -138,8 +138,8 @@ async fn a_partition_that_is_only_a_gap_is_empty_and_does_not_hide_others() {
     let reset = api.call("PUT", "/v1/groups/billing/offsets", &[], r#"{"topic": "orders", "to": "first"}"#).await;
     assert_eq!(reset.status, 200, "{}", reset.text());
     assert_eq!(api.client.group(&group).await.unwrap().committed[0].0, PartitionId { topic, index: 0 });
-    until(&api, "/console/groups/billing", "up to 72 records").await;
-    until(&api, "/console/topics", "≤\u{a0}600").await;
+    wait_for_page(&api, "/console/groups/billing", "up to 72 records").await;
+    wait_for_page(&api, "/console/topics", "≤\u{a0}600").await;
 }
 
 /// Returns the offsets on a console page and on those that the links with this text lead to.
@@ -274,7 +274,7 @@ async fn the_console_sets_the_policy_writes_tombstones_and_requests_a_pass() {
     assert!(api.get(written.header("location")).await.text().contains("is a tombstone"));
     assert!(api.get(&partitions).await.text().contains("Compact now"));
     assert_eq!(post(&api, &format!("{PAGE}/compact"), "").await.status, 303);
-    until(&api, &partitions, ">0\u{a0}%<").await;
+    wait_for_page(&api, &partitions, ">0\u{a0}%<").await;
     assert_eq!(shown(&api.get(PAGE).await), [(0, 1)]);
 
     // Both changes delete records that the topic would otherwise keep.

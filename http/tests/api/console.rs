@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use quorate::{Client, Grant, Name, NodeId, Record, TopicConfig, TopicName};
-use tokio::time::{Instant, sleep};
 
-use super::support::{Answer, Api};
+use super::support::{Answer, Api, until};
 
 /// Pages that every user can open.
 const PAGES: [&str; 10] = [
@@ -46,16 +45,12 @@ async fn confirm(api: &Api, path: &str, name: &str) -> Answer {
 }
 
 /// Reloads a page until it contains this text.
-pub(crate) async fn until(api: &Api, path: &str, part: &str) -> String {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    loop {
+pub(crate) async fn wait_for_page(api: &Api, path: &str, part: &str) -> String {
+    until(&format!("{path} contains {part:?}"), async || {
         let page = api.get(path).await.text().to_owned();
-        if page.contains(part) {
-            return page;
-        }
-        assert!(Instant::now() < deadline, "{path} does not say {part:?}: {page}");
-        sleep(Duration::from_millis(100)).await;
-    }
+        if page.contains(part) { Ok(page) } else { Err(page) }
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -81,15 +76,15 @@ async fn all_pages_are_there_and_nothing_in_them_can_run() {
     }
     let hostile = api.get("/console/topics?q=%22%3E%3Cimg%20src=x%20onerror=alert(1)%3E").await;
     assert!(hostile.text().contains("No topic name matches") && !hostile.text().contains("<img"));
-    until(&api, "/console", "The cluster is healthy").await;
+    wait_for_page(&api, "/console", "The cluster is healthy").await;
     api.cluster.kill(2).unwrap();
-    let page = until(&api, "/console", "Node 2 ").await;
+    let page = wait_for_page(&api, "/console", "Node 2 ").await;
     let advice = ["is down, but", "start it again", "permanently lost", "are lost", "quorate node remove 2 --dead"];
     assert!(advice.map(|part| page.find(part).expect(part)).is_sorted(), "{page}");
-    until(&api, "/console", "First seen").await;
-    until(&api, "/console/topics", "2 replicas missing").await;
+    wait_for_page(&api, "/console", "First seen").await;
+    wait_for_page(&api, "/console/topics", "2 replicas missing").await;
     api.cluster.restart(2).await.unwrap();
-    until(&api, "/console", "The cluster is healthy").await;
+    wait_for_page(&api, "/console", "The cluster is healthy").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -178,7 +173,7 @@ async fn users_are_offered_only_permitted_actions() {
     assert!(api.get(nodes).await.text().contains("/console/nodes/1/drain"));
     assert!(api.get(settings).await.text().contains("Delete this topic"));
     assert_eq!(post(&api, "/console/nodes/1/drain", "").await.status, StatusCode::SEE_OTHER);
-    until(&api, nodes, "drained").await;
+    wait_for_page(&api, nodes, "drained").await;
     assert_eq!(post(&api, "/console/nodes/1/undrain", "").await.status, StatusCode::SEE_OTHER);
 
     let read = [Grant::parse("read shop/*").unwrap()];

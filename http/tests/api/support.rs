@@ -1,6 +1,6 @@
 //! Test support: a cluster behind the HTTP router, and requests without sockets.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use axum::{
     Router,
@@ -11,10 +11,29 @@ use quorate::{Client, LoginName};
 use quorate_http::{BoxFuture, Host, LoginRefused, Settings, Sight, Visitor};
 use quorate_testing::Cluster;
 use serde_json::Value;
+use tokio::time::{Instant, sleep, timeout_at};
 use tower::ServiceExt;
 
 /// The maximum response size that a test reads.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
+/// A timeout much longer than any operation in these tests.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Repeats an attempt until it succeeds, and returns its value. Panics after [`WAIT_MAX`], even during an attempt.
+pub(crate) async fn until<T>(what: &str, mut attempt: impl AsyncFnMut() -> Result<T, String>) -> T {
+    let deadline = Instant::now() + WAIT_MAX;
+    let mut last = "none".to_owned();
+    while Instant::now() < deadline {
+        match timeout_at(deadline, attempt()).await {
+            Ok(Ok(value)) => return value,
+            Ok(Err(found)) => last = found,
+            Err(_) => break,
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    panic!("waited {WAIT_MAX:?} until {what}; last result: {last}");
+}
 
 /// A host on which all users have all permissions.
 #[derive(Debug)]

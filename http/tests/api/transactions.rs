@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use quorate::{Client, Grant, Name, Record, Transaction, TransactionalProducer};
 use serde_json::json;
-use tokio::time::{sleep, timeout};
 
 use crate::{
     console_records::shown,
     records::{NDJSON, create, name, start, values},
-    support::{Answer, Api},
+    support::{Answer, Api, until},
 };
 
 const TRANSACTIONS: &str = "/v1/transactions";
@@ -34,12 +33,11 @@ async fn open<'a>(api: &Api, producer: &'a mut TransactionalProducer, value: &'s
     let orders = name("orders");
     let mut transaction = producer.begin();
     transaction.send_to(&orders, 0, Record::new(value, 1)).await.unwrap();
-    let appended = async {
-        while api.client.partition_transactions(&orders, 0).await.unwrap().open.is_empty() {
-            sleep(Duration::from_millis(10)).await;
-        }
-    };
-    timeout(WITHIN, appended).await.unwrap();
+    until("the partition has an open transaction", async || {
+        let found = api.client.partition_transactions(&orders, 0).await.unwrap();
+        if found.open.is_empty() { Err(format!("{found:?}")) } else { Ok(()) }
+    })
+    .await;
     transaction
 }
 
@@ -181,5 +179,5 @@ async fn open_transactions_are_listed_with_what_they_hold_back() {
         page.text()
     );
     transaction.commit().await.unwrap();
-    crate::console::until(&api, "/console/transactions", "No transaction is open").await;
+    crate::console::wait_for_page(&api, "/console/transactions", "No transaction is open").await;
 }

@@ -15,7 +15,7 @@ use quorate_protocol::Heartbeat;
 
 use crate::{
     cluster::{FakeCluster, orders},
-    groups::Groups,
+    timing::until,
 };
 
 const WAIT: Duration = Duration::from_millis(100);
@@ -191,11 +191,7 @@ async fn a_member_that_has_joined_again_does_not_report_the_epoch_of_its_former_
     let epoch = member.epoch().unwrap();
     cluster.expel(&billing(), former);
     // The heartbeat task joins again without a poll.
-    let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
-    while member.member().is_none_or(|id| id == former) {
-        assert!(tokio::time::Instant::now() < deadline, "it has not joined again");
-        tokio::time::sleep(WAIT).await;
-    }
+    until("the member joins again", || member.member().is_some_and(|id| id != former)).await;
     assert_eq!(member.epoch(), None);
     poll_until(&mut member, 1).await;
     assert!(member.epoch() > Some(epoch));
@@ -332,19 +328,9 @@ async fn a_member_seeks_before_anything_is_handed_out_of_what_it_takes_up() {
     assert!(poll_until(&mut member, 2).await.iter().all(|(_, offset)| *offset == 4));
 }
 
-/// Waits until the coordinators meet a condition.
-async fn until(cluster: &FakeCluster, wanted: impl Fn(&Groups) -> bool) {
-    let look = async {
-        while !wanted(&cluster.state().groups) {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(20), look).await.unwrap();
-}
-
 /// Waits until the last heartbeat of a member meets a condition.
 async fn heard(cluster: &FakeCluster, member: MemberId, wanted: impl Fn(&Heartbeat) -> bool) {
-    until(cluster, |groups| groups.heard.get(&member).is_some_and(&wanted)).await;
+    until("the expected heartbeat arrives", || cluster.state().groups.heard.get(&member).is_some_and(&wanted)).await;
 }
 
 #[tokio::test]
@@ -372,7 +358,7 @@ async fn a_member_may_seek_also_when_the_poll_that_took_partitions_up_was_droppe
         heard(&cluster, id, |beat| beat.epoch == epoch).await;
         cluster.state().groups.refuse_commits = vec![ErrorCode::NotReady; 1_000];
         cluster.state().groups.lookups_held = false;
-        until(&cluster, |groups| groups.commits > 0).await;
+        until("a commit arrives", || cluster.state().groups.commits > 0).await;
         third
     };
     let _third = tokio::select! {

@@ -1,27 +1,17 @@
 //! Consumers of many partitions wait with one request per node.
 
-use std::{
-    collections::BTreeSet,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeSet, time::Duration};
 
 use quorate::{Client, Consumer, ProducerRecord, Record};
 
 use crate::{
     cluster::{FakeCluster, orders},
     consuming::SOON,
+    timing::until,
 };
 
 /// More than a consumer may fetch from concurrently.
 const MANY: u32 = 300;
-
-async fn until(what: &str, is_so: impl Fn() -> bool) {
-    let begun = Instant::now();
-    while !is_so() {
-        assert!(begun.elapsed() < 2 * SOON, "{what}");
-        tokio::time::sleep(Duration::from_millis(2)).await;
-    }
-}
 
 /// Starts to read, and waits until all partitions are parked at a node.
 async fn parked(cluster: &FakeCluster, consumer: &mut Consumer, node: u64, count: usize) {

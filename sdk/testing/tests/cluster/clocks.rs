@@ -5,18 +5,11 @@ use std::time::{Duration, Instant, SystemTime};
 use quorate::{Client, NodeId, OffsetQuery, Record, TopicConfig, TopicName};
 use quorate_testing::Cluster;
 
-const WAIT_MAX: Duration = Duration::from_secs(30);
+use crate::wait::until;
+
 /// Long enough for several checks for old records.
 const UNDISTURBED: Duration = Duration::from_secs(2);
 const EIGHT_DAYS: Duration = Duration::from_secs(8 * 86_400);
-
-async fn until(what: &str, look: impl AsyncFn() -> bool) {
-    let began = Instant::now();
-    while !look().await {
-        assert!(began.elapsed() < WAIT_MAX, "{what}: not within {WAIT_MAX:?}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-}
 
 /// The nodes with a wrong clock, according to node 1.
 async fn off(client: &Client) -> Vec<NodeId> {

@@ -12,6 +12,7 @@ mod recovered;
 mod secure;
 mod tls;
 mod transactions;
+mod wait;
 
 use std::time::{Duration, Instant};
 

@@ -6,25 +6,15 @@ use futures::StreamExt;
 use quorate::{Client, MoveState, NodeId, NodeState, Position, ProducerRecord, Record, TopicConfig, TopicName};
 use quorate_testing::Cluster;
 
+use crate::wait::{until, until_every};
+
 /// Several move, so that one is seen at each step.
 const PARTITIONS: u32 = 16;
-const WITHIN: Duration = Duration::from_secs(60);
 /// Moves are fast: a step may be over before the nodes are dead.
 const LOOK_INTERVAL: Duration = Duration::from_millis(2);
 
 fn orders() -> TopicName {
     TopicName::parse("orders").unwrap()
-}
-
-async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Result<T, String>) -> T {
-    let deadline = Instant::now() + WITHIN;
-    loop {
-        match look().await {
-            Ok(found) => return found,
-            Err(why) => assert!(Instant::now() < deadline, "{what}: {why}"),
-        }
-        tokio::time::sleep(LOOK_INTERVAL).await;
-    }
 }
 
 /// The values of all records, if they can be read.
@@ -53,7 +43,7 @@ enum First {
 
 /// The node that the replica comes from, and the one it goes to.
 async fn at_step(client: &Client, step: MoveState) -> (NodeId, NodeId) {
-    until("the step", async || {
+    until_every(LOOK_INTERVAL, "a move is at the step", async || {
         let moves = client.tasks().await.map_err(|error| error.to_string())?.moves;
         if step == MoveState::TakingBack
             && moves.iter().any(|info| matches!(info.state, MoveState::Adding | MoveState::CatchingUp))
@@ -106,10 +96,10 @@ async fn both_lose_power(step: MoveState, first: First) {
     let client = cluster.client().await.unwrap();
     if matches!(first, First::Source) && matches!(step, MoveState::Adding | MoveState::TakingBack) {
         // All records are still on the source, so the target is not needed.
-        assert_eq!(until("all records", async || all(&client).await).await, expected);
+        assert_eq!(until("all records are readable", async || all(&client).await).await, expected);
     }
     cluster.restart(number(late)).await.unwrap();
-    assert_eq!(until("all records", async || all(&client).await).await, expected);
+    assert_eq!(until("all records are readable", async || all(&client).await).await, expected);
     until("the move is over", async || match client.tasks().await {
         Ok(tasks) if tasks.moves.is_empty() => Ok(()),
         other => Err(format!("{other:?}")),
@@ -168,12 +158,12 @@ async fn a_node_that_has_just_started_does_not_say_that_nothing_moves() {
     cluster.kill(3).unwrap();
     let began = Instant::now();
     cluster.restart(1).await.unwrap();
-    until("the node answers", async || client.topics().await.map_err(|error| error.to_string())).await;
+    until_every(LOOK_INTERVAL, "the node answers", async || client.topics().await).await;
     let told = tokio::time::timeout(Duration::from_secs(1), client.tasks()).await.is_ok_and(|tasks| tasks.is_ok());
     // After ten seconds without the others it says what it knows.
     assert!(!told || began.elapsed() >= Duration::from_secs(10));
     cluster.restart(2).await.unwrap();
-    until("it tells its tasks", async || client.tasks().await.map_err(|error| error.to_string())).await;
+    until("it tells its tasks", async || client.tasks().await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

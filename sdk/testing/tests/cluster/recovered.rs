@@ -8,6 +8,8 @@ use quorate::{
 };
 use quorate_testing::Cluster;
 
+use crate::wait::until;
+
 const WITHIN: Duration = Duration::from_secs(60);
 const WAIT: Duration = Duration::from_millis(200);
 
@@ -51,17 +53,6 @@ async fn read_as_member(member: &mut GroupConsumer, count: usize) -> Vec<String>
         read.extend(polled.unwrap().iter().map(word));
     }
     read
-}
-
-async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let began = Instant::now();
-    loop {
-        if let Some(found) = look().await {
-            return found;
-        }
-        assert!(began.elapsed() < WITHIN, "not in time: {what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
 }
 
 /// Recovers all partitions of a topic that have no majority.

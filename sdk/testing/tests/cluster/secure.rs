@@ -1,21 +1,15 @@
 //! Tests of a cluster that requires authentication.
 
-use std::time::{Duration, Instant};
-
 use futures::StreamExt;
 use quorate::{Address, Client, ClientBuilder, ErrorCode, Name, Position, Record, TopicConfig, TopicName};
 use quorate_testing::Cluster;
 
-const WITHIN: Duration = Duration::from_secs(30);
+use crate::wait::until;
 
 /// Waits until a node takes the login that `servers` has.
 async fn until_known(servers: &str, node: Address) {
     let builder = servers.parse::<ClientBuilder>().unwrap().servers(vec![node]);
-    let began = Instant::now();
-    while let Err(error) = builder.clone().connect().await {
-        assert!(began.elapsed() < WITHIN, "{error}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    until("the node accepts the login", async || builder.clone().connect().await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,13 +1,12 @@
 //! Tests of TLS clients while the cluster rotates its CA.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::StreamExt;
 use quorate::{Address, AuthorityChange, Client, Fingerprint, NodeId, Position, Record, Tls, TopicConfig, TopicName};
 use quorate_testing::Cluster;
 
-const WITHIN: Duration = Duration::from_secs(30);
-const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+use crate::wait::until;
 
 async fn connect(cluster: &Cluster, authority: Fingerprint) -> Result<Client, quorate::Error> {
     let servers = Address::parse_list(&cluster.servers()).unwrap();
@@ -16,32 +15,22 @@ async fn connect(cluster: &Cluster, authority: Fingerprint) -> Result<Client, qu
 
 /// Waits until all nodes present certificates from this CA: clients that trust it reach each of them.
 async fn until_served(cluster: &Cluster, authority: Fingerprint) -> Client {
-    let deadline = Instant::now() + WITHIN;
-    loop {
-        let served = async {
-            let client = connect(cluster, authority).await?;
-            for node in 1..=3 {
-                client.certificate(NodeId(node)).await?;
-            }
-            Ok::<_, quorate::Error>(client)
-        };
-        match served.await {
-            Ok(client) => return client,
-            Err(error) => assert!(Instant::now() < deadline, "{error}"),
+    until("all nodes present certificates from the CA", async || {
+        let client = connect(cluster, authority).await?;
+        for node in 1..=3 {
+            client.certificate(NodeId(node)).await?;
         }
-        tokio::time::sleep(LOOK_INTERVAL).await;
-    }
+        Ok::<_, quorate::Error>(client)
+    })
+    .await
 }
 
 async fn until_refused(cluster: &Cluster, authority: Fingerprint) {
-    let deadline = Instant::now() + WITHIN;
-    loop {
-        match connect(cluster, authority).await {
-            Err(error) if error.to_string().contains("the node's certificate is not trusted") => return,
-            other => assert!(Instant::now() < deadline, "{:?}", other.map(|_| ())),
-        }
-        tokio::time::sleep(LOOK_INTERVAL).await;
-    }
+    until("a client of the CA rejects the nodes", async || match connect(cluster, authority).await {
+        Err(error) if error.to_string().contains("the node's certificate is not trusted") => Ok(()),
+        other => Err(other.map(drop)),
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -14,10 +14,8 @@ async fn member(client: &Client, producer: &TransactionalProducer) -> GroupConsu
 }
 
 async fn next(member: &mut GroupConsumer) -> Vec<String> {
-    let mut records = Vec::new();
-    until(async || {
-        records = member.poll(MOMENT).await.unwrap();
-        !records.is_empty()
+    let records = until("the member receives records", async || {
+        Some(member.poll(MOMENT).await.unwrap()).filter(|records| !records.is_empty())
     })
     .await;
     records.into_iter().map(value).collect()
@@ -81,8 +79,13 @@ async fn a_rebalance_waits_for_the_positions_and_the_new_owner_for_the_commit() 
     let mut transaction = producer.begin();
     assert_eq!((first.poll(10 * MOMENT).await.unwrap(), first.assignment().len()), (vec![], 2));
     transaction.commit_positions(&mut first).await.unwrap();
-    until(async || first.poll(MOMENT).await.unwrap().is_empty() && first.assignment().len() == 1).await;
-    let take_over = until(async || second.poll(MOMENT).await.unwrap().is_empty() && second.assignment().len() == 1);
+    until("the first member gives up a partition", async || {
+        first.poll(MOMENT).await.unwrap().is_empty() && first.assignment().len() == 1
+    })
+    .await;
+    let take_over = until("the second member takes the partition over", async || {
+        second.poll(MOMENT).await.unwrap().is_empty() && second.assignment().len() == 1
+    });
     let commit = async {
         sleep(10 * MOMENT).await;
         transaction.commit().await.unwrap();
@@ -117,9 +120,15 @@ async fn committed_offsets_pass_the_final_marker_and_aborted_records() {
     transaction.commit().await.unwrap();
     let mut member = client.group_consumer(&billing(), [orders()]).build().await.unwrap();
     assert_eq!(next(&mut member).await, ["kept"]);
-    until(async || member.poll(MOMENT).await.unwrap().is_empty() && committed_offset(&client).await == 2).await;
+    until("the group commits offset 2", async || {
+        member.poll(MOMENT).await.unwrap().is_empty() && committed_offset(&client).await == 2
+    })
+    .await;
     put(&client, &mut producer.begin(), &orders(), "dropped").await;
-    until(async || member.poll(MOMENT).await.unwrap().is_empty() && committed_offset(&client).await == 4).await;
+    until("the group commits offset 4", async || {
+        member.poll(MOMENT).await.unwrap().is_empty() && committed_offset(&client).await == 4
+    })
+    .await;
     assert!(member.lag().await.unwrap().values().all(|lag| lag.records == 0));
 }
 

@@ -13,9 +13,11 @@ use quorate::{
 use quorate_testing::Cluster;
 use tokio::time::{sleep, timeout};
 
-use crate::orders;
+use crate::{
+    orders,
+    wait::{WAIT_MAX, until},
+};
 
-const WAIT_MAX: Duration = Duration::from_secs(120);
 const MOMENT: Duration = Duration::from_millis(100);
 const NOTHING: [&str; 0] = [];
 
@@ -46,19 +48,13 @@ fn value(found: ConsumedRecord) -> String {
     String::from_utf8(found.record.value.unwrap().to_vec()).unwrap()
 }
 
-async fn until(mut condition: impl AsyncFnMut() -> bool) {
-    let poll = async {
-        while !condition().await {
-            sleep(MOMENT).await;
-        }
-    };
-    timeout(WAIT_MAX, poll).await.unwrap();
-}
-
 /// Sends a record to partition 0, and waits until it is in the log.
 async fn put(client: &Client, transaction: &mut Transaction<'_>, topic: &TopicName, text: &str) {
     transaction.send_to(topic, 0, record(text)).await.unwrap();
-    until(async || read(client, topic, Isolation::Uncommitted).await.iter().any(|found| found == text)).await;
+    until("the record is in the log", async || {
+        read(client, topic, Isolation::Uncommitted).await.iter().any(|found| found == text)
+    })
+    .await;
 }
 
 async fn append_plain(client: &Client, topic: &TopicName, text: &str) {

@@ -94,5 +94,5 @@ async fn retention_stops_at_an_open_transaction() {
     assert!(first().await <= 1);
     assert!(read(&client, &clicks, Isolation::Uncommitted).await.contains(&"open".to_owned()));
     transaction.abort().await.unwrap();
-    until(async || first().await == 3).await;
+    until("retention deletes the records", async || first().await == 3).await;
 }

@@ -37,7 +37,10 @@ async fn an_abort_a_drop_and_a_failed_send_leave_nothing() {
     transaction.abort().await.unwrap();
 
     put(&client, &mut producer.begin(), &orders(), "dropped").await;
-    until(async || client.partition_transactions(&orders(), 0).await.unwrap().open.is_empty()).await;
+    until("the dropped transaction is aborted", async || {
+        client.partition_transactions(&orders(), 0).await.unwrap().open.is_empty()
+    })
+    .await;
     // The coordinator has not heard of this one.
     producer.begin().send(&orders(), record("unsent")).await.unwrap();
 
@@ -83,7 +86,10 @@ async fn the_producer_continues_after_a_timeout_or_a_forced_abort() {
         let mut transaction = producer.begin();
         put(&client, &mut transaction, &orders(), text).await;
         assert!(!is_forced || client.abort_transaction("billing").await.unwrap());
-        until(async || client.partition_transactions(&orders(), 0).await.unwrap().open.is_empty()).await;
+        until("the transaction is aborted", async || {
+            client.partition_transactions(&orders(), 0).await.unwrap().open.is_empty()
+        })
+        .await;
         if is_forced {
             transaction.send(&orders(), record("more")).await.unwrap();
         }
@@ -105,13 +111,10 @@ async fn killing_the_leader_the_coordinator_and_all_nodes_aborts_nothing() {
     let mut transaction = producer.begin();
     put(&client, &mut transaction, &orders(), "a").await;
     for (topic, index, text) in [(orders(), 0, "b"), (TopicName::transactions(), coordinator, "c")] {
-        let mut leader = None;
-        until(async || {
-            leader = client.topic(&topic).await.unwrap().partitions[index].leader;
-            leader.is_some()
-        })
-        .await;
-        let node = u16::try_from(leader.unwrap().0).unwrap();
+        let leader =
+            until("the partition has a leader", async || client.topic(&topic).await.unwrap().partitions[index].leader)
+                .await;
+        let node = u16::try_from(leader.0).unwrap();
         transaction.send_to(&orders(), 0, record(text)).await.unwrap();
         cluster.kill(node).unwrap();
         put(&client, &mut transaction, &invoices(), text).await;
@@ -145,7 +148,7 @@ async fn a_recovery_that_may_have_lost_records_aborts_the_open_transaction() {
     let mut transaction = producer.begin();
     put(&client, &mut transaction, &orders(), "kept").await;
     let has_record = |topic: quorate::TopicInfo| topic.partitions[0].replicas.iter().all(|at| at.log_end_offset == 1);
-    until(async || client.topic(&orders()).await.is_ok_and(has_record)).await;
+    until("the survivor has the record", async || client.topic(&orders()).await.is_ok_and(has_record)).await;
     cluster.isolate(survivor).unwrap();
     put(&client, &mut transaction, &orders(), "lost").await;
     lost.iter().for_each(|node| cluster.kill(*node).unwrap());
@@ -153,7 +156,7 @@ async fn a_recovery_that_may_have_lost_records_aborts_the_open_transaction() {
     let partition = quorate::PartitionId { topic: client.topic(&orders()).await.unwrap().id, index: 0 };
     let at_risk = client.replica_transactions(partition, quorate::NodeId(survivor.into())).await.unwrap();
     assert_eq!(at_risk.iter().map(|open| open.first_offset).collect::<Vec<_>>(), [0]);
-    until(async || {
+    until("the partition is recovered", async || {
         let outlook = client.outlook(&orders()).await.unwrap_or_default();
         let found = outlook.iter().find(|outlook| outlook.partition == 0 && !outlook.has_majority);
         match found.and_then(|outlook| outlook.survivors.first()) {
@@ -167,7 +170,10 @@ async fn a_recovery_that_may_have_lost_records_aborts_the_open_transaction() {
         outcome = commit.retry().await;
     }
     assert!(matches!(outcome, Err(TransactionError::Aborted(_))), "{outcome:?}");
-    until(async || client.partition_transactions(&orders(), 0).await.is_ok_and(|held| held.open.is_empty())).await;
+    until("no transaction is open", async || {
+        client.partition_transactions(&orders(), 0).await.is_ok_and(|held| held.open.is_empty())
+    })
+    .await;
     let topic = client.topic(&orders()).await.unwrap();
     assert_eq!(client.read(&topic, 0, 0, 1 << 20).await.unwrap().records, []);
 }
