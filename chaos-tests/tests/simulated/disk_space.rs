@@ -6,9 +6,8 @@ use quorate::{Client, Compression, HealingRequest, NodeId, ProducerRecord, Recor
 use quorate_chaos_tests::harness::{Cluster, Node, NodeKind, WayIn, Writers, consume_all, until};
 use quorate_cluster_config::limits::RESERVE_BYTES_DEFAULT;
 use quorate_faulty_vfs::{Fault, Filter, OperationKind};
-use quorate_testing::simulation::is_simulated;
 
-use crate::{WITHIN, healing::wait_for_condition, wait_until_idle};
+use crate::{WITHIN, healing::wait_for_condition, sleep_past_journal_syncs, wait_until_idle};
 
 const PARTITIONS: u32 = 4;
 const MIB: u64 = 1 << 20;
@@ -98,10 +97,7 @@ async fn fill_all_disks_and_read(changes_metadata: bool) {
         // The first node reports its disk before the others.
         tokio::time::sleep(Duration::from_millis(400)).await;
     }
-    if is_simulated() {
-        // The background syncs of the journal are due within two minutes.
-        tokio::time::sleep(Duration::from_secs(130)).await;
-    }
+    sleep_past_journal_syncs().await;
     wait_for_condition(&client, "disk").await;
     assert_eq!(consume_all(&client, &topic).await.len(), 1);
 }

@@ -12,7 +12,7 @@ use quorate_chaos_tests::{
 };
 use tokio::time::sleep;
 
-use crate::{WITHIN, is_real_time, wait_for_state, wait_until_idle};
+use crate::{WITHIN, is_real_time, sleep_past_journal_syncs, wait_for_state, wait_until_idle};
 
 async fn start() -> (Cluster, Client, TopicName) {
     let cluster = Cluster::start(NodeKind::Simulated, 3).await;
@@ -65,8 +65,7 @@ async fn the_hung_disk_of_an_idle_node_is_named() {
         return;
     }
     let (cluster, client, _) = start().await;
-    // The last syncs of the journal are due within two minutes.
-    sleep(Duration::from_secs(130)).await;
+    sleep_past_journal_syncs().await;
     cluster.nodes[1].hold_sync(true);
     wait_for_condition(&client, &format!("its disk hangs: a call to sync {}", cluster.nodes[1].data_dir.display()))
         .await;

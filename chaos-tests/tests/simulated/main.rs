@@ -91,6 +91,17 @@ async fn wait_for_no_conditions(client: &Client) {
     until("no node reports a condition", WITHIN, none).await;
 }
 
+/// Sleeps until the journal of each node has attempted its background syncs. Returns immediately in real time.
+///
+/// The journal syncs the segments of old rounds a minute after a write, and records that in an empty round another
+/// minute later. The simulated disk has no condition to wait for: it is as idle between these steps as after them, and
+/// a full one rejects the empty round.
+async fn sleep_past_journal_syncs() {
+    if quorate_testing::simulation::is_simulated() {
+        tokio::time::sleep(Duration::from_secs(130)).await;
+    }
+}
+
 /// Returns true if a test must be skipped that pauses a node, reads its log, or depends on computation taking no time.
 fn is_real_time() -> bool {
     let is_real_time = !quorate_testing::simulation::is_simulated();
