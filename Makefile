@@ -77,7 +77,7 @@ test:
 	    "$(BIN)/quorate-test-runner" $(TEST_OPTIONS) --times "$(TARGET)/test-times.tsv"
 
 build-times:
-	@scripts/build-times.sh
+	@scripts/build/build-times.sh
 
 # Not part of `make test`, which needs nothing but Rust.
 kafka-clients: programs
@@ -178,4 +178,4 @@ expectations:
 	@for name in reference as_written_down scripts:: holds_the_seeds; do \
 	    SNAPSHOTS=overwrite TRYCMD=overwrite $(MAKE) --no-print-directory test TIER=base,ci TEST=$$name || exit; done
 
-include packaging/rules.mk scripts/bench.mk scripts/long.mk
+include packaging/rules.mk scripts/bench/rules.mk scripts/build/long.mk

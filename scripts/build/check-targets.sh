@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Type-checks the workspace for macOS and arm64 Linux, and the SDK for Windows, and checks the GitHub workflows. Nothing is linked or run.
 #
-#   scripts/check-targets.sh TARGET_DIR
+#   scripts/build/check-targets.sh TARGET_DIR
 #
 # For macOS and Windows, Rust and zig (as the C and C++ compiler) are installed from conda-forge with micromamba. For arm64 Linux, run
 # `make cross-tools` first.
 set -euo pipefail
 work=$(mkdir -p "$1/cross" && cd "$1/cross" && pwd)
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 # The objects of the C libraries are never used.
 export TARGET_CFLAGS=-O0 CARGO_INCREMENTAL=0
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Reports the CPU time of a cold build for `make demo` and of `make test` after it, by crate. Takes as long as both.
 #
-#   scripts/build-times.sh
+#   scripts/build/build-times.sh
 #
 # It builds the working tree in a temporary directory, with itself as the wrapper of the Rust, C and C++ compilers.
 set -euo pipefail
@@ -15,13 +15,13 @@ if [ -n "${BUILD_TIMES_LOG:-}" ] && [ $# -gt 0 ]; then
     exit
 fi
 
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 git ls-files -z --cached --others --exclude-standard | tar --null --ignore-failed-read --files-from=- -c | tar -x -C "$work"
 cd "$work"
 unset CARGO_TARGET_DIR MAKEFLAGS
-wrapper=$work/scripts/build-times.sh
+wrapper=$work/scripts/build/build-times.sh
 export RUSTC_WRAPPER=$wrapper CC="$wrapper ${CC:-cc}" CXX="$wrapper ${CXX:-c++}" CC_KNOWN_WRAPPER_CUSTOM=build-times
 
 # table TITLE: sums lines of "seconds name" by name, and prints the largest sums.

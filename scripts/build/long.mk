@@ -62,7 +62,7 @@ all-clients:
 	@old=$$(chaos-tests/released/check.sh --programs 8424bcc) && RELEASED=$$old env -u CI $(MAKE) --no-print-directory kafka-clients
 
 check-targets: cross-tools
-	@scripts/check-targets.sh "$(TARGET)"
+	@scripts/build/check-targets.sh "$(TARGET)"
 
 artifacts:
 	@$(MAKE) --no-print-directory -j1 cross-tools release installed emulated
