@@ -16,19 +16,24 @@ import itertools
 import json
 import os
 import shutil
-import signal
 import statistics
 import subprocess
 import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
-from archive_tools import Cluster, Failed, Seaweed, expect, run, until
-from distant_store import DistantStore
+from bench.distant_store import DistantStore
+from harness.archive_cluster import ArchiveCluster
+from harness.checks import Failed, expect, wait_until
+from harness.processes import exit_on_signals, output_of
+from harness.rounds import Figures, Rounds
+from harness.seaweed import Seaweed
+from harness.settings import bench_directory
+from harness.usage import memory_bytes
 
 ROWS = ("appends", "quiet", "replay", "restore", "aged", "resume", "busy")
 RUNS, RESTORE_GIB = int(os.environ.get("RUNS", "3")), int(os.environ.get("RESTORE_GIB", "10"))
@@ -57,12 +62,11 @@ LINES = [
     ("old: peak memory, MB", "an hour: peak memory, MB", "at most 2"),
     ("age with compaction and transactions, s", "interval, s", "at most 3"),
 ]
-Figures = Iterator[tuple[str, float]]
 
 
 def appends(programs: Path, work: Path, stack: ExitStack) -> Figures:
     archive = stack.enter_context(tempfile.TemporaryDirectory(prefix="archive-", dir=os.environ.get("ARCHIVE_DIR", work)))
-    cluster = Cluster(programs, work / "cluster", stack, url=archive)
+    cluster = ArchiveCluster(programs, work / "cluster", stack, url=archive)
     rate = 0
     for _ in range(RUNS):
         plain = cluster.call("bench produce --seconds 4")
@@ -73,8 +77,7 @@ def appends(programs: Path, work: Path, stack: ExitStack) -> Figures:
         cluster.call(f"topic create busy --partitions 4 {UNLIMITED}")
         cluster.call("archive now")
         before, ages = cluster.metric(UPLOADED), []
-        command = [cluster.nodes.quorate, *f"{latency} --topic busy --output json".split()]
-        with subprocess.Popen(command, env=cluster.nodes.environment, stdout=subprocess.PIPE) as bench:
+        with cluster.spawn(*latency.split(), "--topic", "busy", "--output", "json", stdout=subprocess.PIPE) as bench:
             while bench.poll() is None:
                 ages.append(cluster.metric("archive_lag_seconds"))
                 time.sleep(1)
@@ -90,7 +93,7 @@ def appends(programs: Path, work: Path, stack: ExitStack) -> Figures:
 
 
 def quiet(programs: Path, work: Path, stack: ExitStack) -> Figures:
-    cluster = Cluster(programs, work / "cluster", stack, f"--archive {work / 'archive'}")
+    cluster = ArchiveCluster(programs, work / "cluster", stack, f"--archive {work / 'archive'}")
     for partitions in (4, 1000):
         cluster.call(f"topic create quiet --partitions {partitions} --timeout 60s")
         cluster.call("archive now")
@@ -103,18 +106,17 @@ def quiet(programs: Path, work: Path, stack: ExitStack) -> Figures:
         cluster.call("topic delete quiet --yes")
 
 
-def fill_tiered(cluster: Cluster, mebibytes: int) -> None:
+def fill_tiered(cluster: ArchiveCluster, mebibytes: int) -> None:
     cluster.call(f"topic create events {UNLIMITED} --segment-size 16MiB --local-size 8MiB")
     cluster.call(f"bench produce --topic events --messages {mebibytes << 10}")
     cluster.call("archive now")
-    until("only the tail is on disk", lambda: max(cluster.log_bytes("events")) < 42 << 20)
+    wait_until("only the tail is on disk", lambda: max(cluster.log_bytes("events")) < 42 << 20)
     cluster.call("archive now")
 
 
-def tail_reads(cluster: Cluster, start_other_load: Callable[[], None]) -> float:
+def tail_reads(cluster: ArchiveCluster, start_other_load: Callable[[], None]) -> float:
     """Returns the p99 of the time from a record's timestamp until a consumer has it, after a warm-up of one second."""
-    follow = [cluster.nodes.quorate, "consume", "tail", "--from", "last", "--follow", "--output", "json"]
-    with subprocess.Popen(follow, env=cluster.nodes.environment, stdout=subprocess.PIPE) as consumer:
+    with cluster.spawn("consume", "tail", "--from", "last", "--follow", "--output", "json", stdout=subprocess.PIPE) as consumer:
         writer = threading.Timer(0.3, cluster.call, ["bench latency --topic tail --rate 200 --seconds 5 --size 100"])
         writer.start()
         list(itertools.islice(consumer.stdout or [], 200))
@@ -128,7 +130,7 @@ def tail_reads(cluster: Cluster, start_other_load: Callable[[], None]) -> float:
 def replay(programs: Path, weed: Path, work: Path, stack: ExitStack) -> Figures:
     store = Seaweed(weed, work / "store", stack)
     proxy = DistantStore(store)
-    cluster = Cluster(programs, work / "cluster", stack, "--archive s3://logs/prod", **proxy.settings)
+    cluster = ArchiveCluster(programs, work / "cluster", stack, "--archive s3://logs/prod", **proxy.settings)
     fill_tiered(cluster, 1024)
     # The store does not sync, so the kernel would write its files back during a measurement.
     os.sync()
@@ -139,7 +141,7 @@ def replay(programs: Path, weed: Path, work: Path, stack: ExitStack) -> Figures:
     for _ in range(RUNS):
         # curl would wait a second before a retry.
         began, proxy.is_busy = time.monotonic(), False
-        run(*store.curl(), "--fail", "--parallel", "--parallel-immediate", "--parallel-max", "8", *download)
+        output_of(*store.curl(), "--fail", "--parallel", "--parallel-immediate", "--parallel-max", "8", *download)
         yield "parallel download, MB/s", size / 1e6 / (time.monotonic() - began)
         proxy.is_busy = True
         yield "cold replay, MB/s", cluster.call("bench consume --topic events --raw")["mb_per_s"]
@@ -153,16 +155,15 @@ def replay(programs: Path, weed: Path, work: Path, stack: ExitStack) -> Figures:
     yield "MB of a new replica", max(cluster.log_bytes("events")) / 1e6
 
 
-def peak_memory_mb(cluster: Cluster) -> float:
-    nodes = json.loads(cluster.local("status --output json"))["nodes"]
-    return max(int(Path(f"/proc/{node['pid']}/status").read_text().split("VmHWM:")[1].split()[0]) for node in nodes) * 1024 / 1e6
+def peak_memory_mb(cluster: ArchiveCluster) -> float:
+    return max(memory_bytes(pid, "VmHWM") for pid in cluster.pids()) / 1e6
 
 
 def restore(programs: Path, work: Path) -> Figures:
     for label, mebibytes in (("tiered, small", 40), ("tiered, large", 4000), ("small", 1024), ("large", RESTORE_GIB << 10)):
         is_tiered, archive = label.startswith("tiered"), work / "archive"
         with ExitStack() as stack:
-            cluster = Cluster(programs, work / "lost", stack, f"--archive {archive}", bytes_per_second="1GiB")
+            cluster = ArchiveCluster(programs, work / "lost", stack, f"--archive {archive}", bytes_per_second="1GiB")
             if is_tiered:
                 fill_tiered(cluster, mebibytes)
             else:
@@ -172,7 +173,7 @@ def restore(programs: Path, work: Path) -> Figures:
         shutil.rmtree(work / "lost")
         with ExitStack() as stack:
             began = time.monotonic()
-            cluster = Cluster(programs, work / "restored", stack, f"--restore-from {archive}")
+            cluster = ArchiveCluster(programs, work / "restored", stack, f"--restore-from {archive}")
             yield f"{label}: restore, s", time.monotonic() - began
             yield f"{label}: peak memory of a node, MB", peak_memory_mb(cluster)
             expect(cluster.call("bench consume --topic events --raw")["messages"] == mebibytes << 10, "records are missing")
@@ -180,9 +181,9 @@ def restore(programs: Path, work: Path) -> Figures:
             shutil.rmtree(directory)
 
 
-def age(programs: Path, cluster: Cluster, points: int, records: int) -> None:
+def age(programs: Path, cluster: ArchiveCluster, points: int, records: int) -> None:
     cluster.call("archive enable --interval 1h --keep 365d")
-    command = [str(programs / "examples/age-archive"), f"127.0.0.1:{cluster.nodes.ports[0]}", "events", str(points), str(records)]
+    command = [str(programs / "examples/age-archive"), f"127.0.0.1:{cluster.ports[0]}", "events", str(points), str(records)]
     expect(subprocess.run(command, timeout=600 + points).returncode == 0, "the archive could not be aged")
 
 
@@ -192,7 +193,7 @@ def aged(programs: Path, weed: Path, work: Path, stack: ExitStack) -> Figures:
     proxy, ages = DistantStore(store), {"10 points": 10, "a day of points": 24 * POINTS_PER_HOUR - 10}
     for points in ages.values():
         with ExitStack() as nodes:
-            cluster = Cluster(programs, work / "lost", nodes, f"--archive s3://logs/{points}", **proxy.direct)
+            cluster = ArchiveCluster(programs, work / "lost", nodes, f"--archive s3://logs/{points}", **proxy.direct)
             cluster.call(f"topic create events --partitions 100 {UNLIMITED}")
             age(programs, cluster, points, records)
         shutil.rmtree(work / "lost")
@@ -200,7 +201,7 @@ def aged(programs: Path, weed: Path, work: Path, stack: ExitStack) -> Figures:
         os.sync()
         with ExitStack() as nodes:
             began = time.monotonic()
-            cluster = Cluster(programs, work / "restored", nodes, f"--restore-from s3://logs/{points}", **proxy.settings)
+            cluster = ArchiveCluster(programs, work / "restored", nodes, f"--restore-from s3://logs/{points}", **proxy.settings)
             seconds = time.monotonic() - began
             yield from ((f"{label}: restore, s", seconds), (f"{label}: restore, MB/s", records * 1024 / 1e6 / seconds))
             expect(cluster.call("bench consume --topic events --raw")["messages"] == records, "records are missing")
@@ -217,13 +218,13 @@ def resume(programs: Path, weed: Path, work: Path, stack: ExitStack) -> Figures:
             # Aging is several times faster in memory.
             memory = Path(nodes.enter_context(tempfile.TemporaryDirectory(prefix="bench-archive-", dir="/dev/shm")))
             archive, points = memory / str(hours), hours * POINTS_PER_HOUR - 10
-            cluster = Cluster(programs, memory / "cluster", nodes, f"--nodes 1 --archive {archive}")
+            cluster = ArchiveCluster(programs, memory / "cluster", nodes, f"--nodes 1 --archive {archive}")
             cluster.call("topic create events --replication-factor 1")
             age(programs, cluster, points, points)
             cluster.local("stop")
             url, before = store.upload(archive), proxy.requests
             cluster.configure(**proxy.settings)
-            cluster.local(f"start --detach --archive {url}")
+            cluster.local("start", "--detach", "--archive", url)
             cluster.call("archive now")
             time.sleep(RESUME_SECONDS)
             expect(cluster.call("archive now")["damage"] is None, "the copy of the archive is incomplete")
@@ -232,14 +233,14 @@ def resume(programs: Path, weed: Path, work: Path, stack: ExitStack) -> Figures:
 
 def busy(programs: Path, weed: Path, work: Path, stack: ExitStack) -> Figures:
     proxy = DistantStore(Seaweed(weed, work / "store", stack))
-    cluster = Cluster(programs, work / "cluster", stack, "--archive s3://logs/prod", **proxy.settings)
+    cluster = ArchiveCluster(programs, work / "cluster", stack, "--archive s3://logs/prod", **proxy.settings)
     cluster.call("topic create state --compact --partitions 8 --config max.compaction.lag.ms=5000")
-    produce = [cluster.nodes.quorate, "produce", "state", "--key-separator", ":"]
-    run(*produce, env=cluster.nodes.environment, input="".join(f"key{key}:{'x' * 10_000}\n" for key in range(6_000)))
+    produce = ["produce", "state", "--key-separator", ":"]
+    cluster.run(*produce, input="".join(f"key{key}:{'x' * 10_000}\n" for key in range(6_000)))
     cluster.call("archive now")
     ages, end = [], time.monotonic() + 90
     while time.monotonic() < end:
-        run(*produce, "--atomic", env=cluster.nodes.environment, input="".join(f"counter{key}:1\n" for key in range(40)))
+        cluster.run(*produce, "--atomic", input="".join(f"counter{key}:1\n" for key in range(40)))
         ages.append(cluster.call("archive status")["point"]["age_ms"] / 1e3)
     yield from (("age with compaction and transactions, s", max(ages)), ("interval, s", 10))
 
@@ -249,26 +250,22 @@ def main() -> None:
     if len(sys.argv) != 3 or not set(rows) <= set(ROWS):
         sys.exit(__doc__)
     programs, weed = (Path(path).resolve() for path in sys.argv[1:])
-    # A signal ends the script by an exception, so that the servers are stopped.
-    for code in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(code, lambda code, _: sys.exit(128 + code))
-    runs: dict[str, list[float]] = {}
+    exit_on_signals()
+    rounds = Rounds()
     try:
         for row in rows:
             with ExitStack() as stack:
-                work = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-archive-", dir=os.environ.get("BENCH_DIR"))))
+                work = stack.enter_context(bench_directory())
                 starts = {"appends": appends(programs, work, stack), "quiet": quiet(programs, work, stack)}
                 starts["restore"] = restore(programs, work)
                 starts |= {start.__name__: start(programs, weed, work, stack) for start in (replay, aged, resume, busy)}
-                for name, value in starts[row]:
-                    print(f"{name}: {value:.2f}", file=sys.stderr)
-                    runs.setdefault(name, []).append(value)
+                rounds.record(starts[row])
     except (Failed, subprocess.TimeoutExpired) as failed:
         sys.exit(f"bench-archive: {failed}")
     print(f"{'FIGURE':40} {'VALUE':>9}  {'COMPARED WITH':44} {'RATIO':>6}  GOAL")
     for name, other, goal in LINES:
-        if name in runs and other in runs:
-            ours, theirs = statistics.median(runs[name]), statistics.median(runs[other])
+        if name in rounds and other in rounds:
+            ours, theirs = rounds.median(name), rounds.median(other)
             print(f"{name:40} {ours:9.2f}  {other:35}{theirs:9.2f} {ours / theirs:6.2f}  {goal}".rstrip())
 
 

@@ -13,24 +13,26 @@ In the environment:
     BENCH_DIR          a directory on the disk to measure [the system's temporary directory]; some 10 GB are needed there for a while
 """
 
-import json
 import os
 import random
-import signal
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
-from typing import Any
 
-import many_partitions
-from archive_tools import Failed, free_ports, run, until
-from many_partitions import Missing, cpu_seconds
+from bench import many_partitions
+from harness.checks import STEP_SECONDS, Failed, wait_until
+from harness.cluster import LocalCluster
+from harness.packages import Missing
+from harness.processes import exit_on_signals
+from harness.rounds import Figures, Rounds
+from harness.settings import bench_directory
+from harness.usage import cpu_seconds, memory_bytes, thread_cpu_seconds
 
 RUNS, SECONDS = int(os.environ.get("RUNS", "3")), int(os.environ.get("RUN_SECONDS", "5"))
 # New partitions have some work left: elections, and leaders that move to other nodes.
@@ -39,38 +41,18 @@ SMALL = f"bench latency --size 200 --seconds {SECONDS}"
 THOUSANDS = [int(thousands) for thousands in os.environ.get("SCALE", "1 10").split()]
 # The defaults of a machine with that many cores.
 SIXTEEN_CORES = "QUORATE_WORKER_THREADS=16 QUORATE_LOG__WRITER_THREADS=4"
-Figures = Iterator[tuple[str, float]]
 
 
-class Cluster:
+class Cluster(LocalCluster):
     """Three new nodes of one build, which stop when the stack is closed."""
 
     def __init__(self, build: str, client: Path, stack: ExitStack, is_secure: bool = False, settings: str = "") -> None:
         directory, *variables = build.split(",") + settings.split()
-        self.programs, self.client, self.port = Path(directory).resolve(), client, free_ports()
-        self.work = stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-builds-", dir=os.environ.get("BENCH_DIR")))
-        # A secure cluster saves its login among the contexts, which must not be those of the user.
-        self.environment = {name: value for name, value in os.environ.items() if not name.startswith("QUORATE_")}
+        work = stack.enter_context(bench_directory())
+        super().__init__(Path(directory).resolve(), work, seconds=STEP_SECONDS, client=client)
         self.environment |= dict(variable.split("=", 1) for variable in variables)
-        self.environment |= {"HOME": self.work, "XDG_CONFIG_HOME": self.work, "QUORATE_NODE_BIN": str(self.programs / "quorate-node")}
-        self.servers = ",".join(f"127.0.0.1:{self.port + node}" for node in range(3))
-        self.environment |= {} if is_secure else {"QUORATE_SERVER": self.servers}
-        stack.callback(self.stop)
-        self.local(f"start --detach --base-port {self.port}" + " --secure" * is_secure)
-
-    def stop(self) -> None:
-        # A cluster that did not start has stopped its nodes.
-        with suppress(Failed):
-            self.local("stop")
-
-    def local(self, line: str) -> str:
-        return run(self.programs / "quorate", "local", *line.split(), "--dir", f"{self.work}/cluster", env=self.environment)
-
-    def call(self, line: str) -> Any:
-        return json.loads(run(self.client, *line.split(), "--output", "json", env=self.environment))
-
-    def pids(self) -> list[int]:
-        return [node["pid"] for node in json.loads(self.local("status --output json"))["nodes"]]
+        stack.enter_context(self)
+        self.start(is_secure=is_secure)
 
     def create(self, topic: str, partitions: int) -> None:
         self.call(f"topic create {topic} --partitions {partitions} --timeout 120s")
@@ -83,10 +65,10 @@ class Cluster:
         return (cpu_seconds(pids) - before) / SECONDS * 100
 
     def memory_bytes(self, kind: str = "RssAnon") -> list[int]:
-        return [1024 * int(Path(f"/proc/{pid}/status").read_text().split(f"{kind}:")[1].split()[0]) for pid in self.pids()]
+        return [memory_bytes(pid, kind) for pid in self.pids()]
 
     def is_healthy(self) -> bool:
-        return subprocess.run([self.client, "cluster", "health"], env=self.environment, capture_output=True, timeout=60).returncode == 0
+        return self.attempt("cluster", "health", seconds=60).returncode == 0
 
     def leaders_on(self, *nodes: int) -> int:
         return sum(node["leaders"] for node in self.call("node list --timeout 120s") if node["id"] in nodes)
@@ -111,7 +93,7 @@ def small(start: Start) -> Figures:
 
 def kafka(start: Start) -> Figures:
     cluster = start()
-    result = many_partitions.measure(cluster.servers, cluster.pids(), cluster.client.parents[1] / "kafka-clients", 1, SECONDS)
+    result = many_partitions.measure(cluster.servers, cluster.pids(), Path(cluster.quorate).parents[1] / "kafka-clients", 1, SECONDS)
     yield "100 partitions, 1,000 records/s: CPU time per record, µs", result["cpu_us"]
     yield "100 partitions, 1,000 records/s: p50, ms", result["p50_ms"]
 
@@ -127,12 +109,12 @@ def idle(start: Start) -> Figures:
 def failover(start: Start) -> Figures:
     cluster = start()
     cluster.create("failover", 60)
-    until("the leaders are balanced", lambda: cluster.leaders_on(3) >= 15)
+    wait_until("the leaders are balanced", lambda: cluster.leaders_on(3) >= 15)
     with ThreadPoolExecutor() as pool:
         load = pool.submit(cluster.call, "bench latency --size 200 --seconds 4 --topic failover --rate 1000")
         # The nodes' timers start with the cluster, so a fixed delay would always hit the same phase.
         time.sleep(random.uniform(2, 2.5))
-        cluster.local("kill 3")
+        cluster.kill(3)
         yield "60 partitions: longest wait after kill -9, ms", load.result()["ack_ms"]["max"]
 
 
@@ -171,12 +153,6 @@ def tls(start: Start) -> Figures:
     yield from (("consume, MB/s", rates[0]), ("consume with TLS, MB/s", rates[1]), ("consume with TLS / without", rates[1] / rates[0]))
 
 
-def thread_seconds(pid: int, prefix: str) -> list[float]:
-    """Returns the CPU time of each thread of a process whose name has this prefix."""
-    threads = [thread for thread in Path(f"/proc/{pid}/task").iterdir() if (thread / "comm").read_text().startswith(prefix)]
-    return [int((thread / "schedstat").read_text().split()[0]) / 1e9 for thread in threads]
-
-
 def serial(start: Start) -> Figures:
     for is_secure in (False, True):
         cluster = start(is_secure=is_secure, settings=SIXTEEN_CORES)
@@ -184,8 +160,8 @@ def serial(start: Start) -> Figures:
         result = cluster.call(f"bench produce --topic serial --seconds {SECONDS}")
         stored_mb = result["mb_per_s"] * result["seconds"]
         label = "16 cores" + " with TLS" * is_secure
-        writer = max(max(thread_seconds(pid, "log-writer")) for pid in cluster.pids())
-        workers = max(sum(thread_seconds(pid, "tokio")) for pid in cluster.pids())
+        writer = max(max(thread_cpu_seconds(pid, "log-writer")) for pid in cluster.pids())
+        workers = max(sum(thread_cpu_seconds(pid, "tokio")) for pid in cluster.pids())
         yield f"{label}: MB per CPU s, busiest writer", stored_mb / writer
         yield f"{label}: MB per CPU s, all workers", stored_mb / workers
         cluster.stop()
@@ -220,15 +196,15 @@ def scale(start: Start) -> Figures:
 
 
 def fail_over(cluster: Cluster, label: str) -> Figures:
-    until("the leaders are balanced", lambda: 4 * cluster.leaders_on(3) >= cluster.leaders_on(1, 2, 3))
+    wait_until("the leaders are balanced", lambda: 4 * cluster.leaders_on(3) >= cluster.leaders_on(1, 2, 3))
     partitions, began = cluster.leaders_on(1, 2, 3), time.monotonic()
-    cluster.local("kill 3")
-    until("all partitions have leaders", lambda: cluster.leaders_on(1, 2) >= partitions)
+    cluster.kill(3)
+    wait_until("all partitions have leaders", lambda: cluster.leaders_on(1, 2) >= partitions)
     yield f"{label}: all have leaders after a kill, s", time.monotonic() - began
-    until("the node counts as down", lambda: cluster.call("cluster info")["nodes_up"] == 2)
+    wait_until("the node counts as down", lambda: cluster.call("cluster info")["nodes_up"] == 2)
     began = time.monotonic()
-    cluster.local("restart 3 --timeout 600s")
-    until("the cluster is healthy", cluster.is_healthy)
+    cluster.local("restart", 3, "--timeout", "600s")
+    wait_until("the cluster is healthy", cluster.is_healthy)
     yield f"{label}: healthy after a restart, s", time.monotonic() - began
 
 
@@ -240,25 +216,17 @@ def main() -> None:
     if not builds or not set(rows) <= set(ROWS) or not all(Path(build.split(",")[0], "quorate-node").is_file() for build in builds):
         sys.exit(__doc__)
     client = Path(builds[-1].split(",")[0], "quorate").resolve()
-    # A signal ends the script by an exception, so that the nodes are stopped.
-    for code in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(code, lambda code, _: sys.exit(128 + code))
-    runs: dict[str, list[list[float]]] = {}
-
-    def measure(row: str, number: int) -> None:
-        with ExitStack() as stack:
-            for name, value in ROWS[row](lambda **options: Cluster(builds[number], client, stack, **options)):
-                print(f"{builds[number]}: {name}: {value:.2f}", file=sys.stderr)
-                runs.setdefault(name, [[] for _ in builds])[number].append(value)
-
+    exit_on_signals()
+    rounds = [Rounds() for _ in builds]
     try:
         for row in [row for row in rows for _ in range(RUNS)]:
-            for number in range(len(builds)):
-                measure(row, number)
+            for build, of_build in zip(builds, rounds, strict=True):
+                with ExitStack() as stack:
+                    of_build.record(ROWS[row](partial(Cluster, build, client, stack)), prefix=f"{build}: ")
     except (Failed, Missing, subprocess.TimeoutExpired) as failed:
         sys.exit(f"bench-builds: {failed}")
-    for name, of_builds in runs.items():
-        first, *others = map(statistics.median, of_builds)
+    for name in rounds[0]:
+        first, *others = (of_build.median(name) for of_build in rounds)
         print(f"{name:58}{first:10.2f}" + "".join(f"{value:10.2f} ({value / first:.2f})" for value in others))
 
 

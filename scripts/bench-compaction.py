@@ -17,7 +17,6 @@ import json
 import os
 import random
 import shutil
-import signal
 import statistics
 import sys
 import tempfile
@@ -29,11 +28,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
-sys.path.append(str(Path(__file__).resolve().parent.parent / "node/tests/clients"))
-
-import judge  # noqa: E402
-import packages  # noqa: E402
-from compaction_systems import WAITING, KafkaSystem, QuorateSystem, System, cpu_seconds, written_bytes  # noqa: E402
+from bench.compaction_systems import WAITING, KafkaSystem, QuorateSystem, System
+from harness.checks import Failed, expect
+from harness.packages import Missing
+from harness.processes import exit_on_signals
+from harness.settings import chosen, number
+from harness.usage import cpu_seconds, written_bytes
 
 MIB = 1 << 20
 # The size of Quorate's key map by default.
@@ -114,7 +114,7 @@ class Bench:
         load(system, "warm-up", self.warm_up)
         system.compact("warm-up", 2 * self.warm_up.keys)
         time.sleep(SETTLE_SECONDS)
-        pids, disk = system.pids(), system.disk_bytes()
+        pids, disk = system.cluster.pids(), system.disk_bytes()
         load(system, "measured", records)
         cpu, written, began = cpu_seconds(pids), written_bytes(pids), time.monotonic()
         system.compact("measured", 2 * records.keys)
@@ -128,7 +128,7 @@ class Bench:
         }
         # Kafka has one more record, in its active segment.
         left = system.count("measured")
-        judge.expect(left - records.keys in (0, 1), f"compaction has left {left} records of {records.keys} keys")
+        expect(left - records.keys in (0, 1), f"compaction has left {left} records of {records.keys} keys")
         return figures
 
     def half_dead(self) -> Figures:
@@ -214,27 +214,16 @@ def print_table(runs: list[Figures]) -> None:
             print(f"{label:40} {ours:9.2f}  {beside:11} {theirs:9.2f} {ours / theirs:6.2f}  {goal}".rstrip())
 
 
-def number(name: str, default: int, least: int) -> int:
-    text = os.environ.get(name, str(default))
-    if not text.isdecimal() or int(text) < least:
-        sys.exit(f"bench-compaction: {name} is {text!r}; set it to a number of at least {least}")
-    return int(text)
-
-
 def main() -> None:
     if len(sys.argv) != 2:
         sys.exit(__doc__)
     programs = Path(sys.argv[1]).resolve()
-    rounds, mebibytes, keys = number("RUNS", 3, 1), number("MEBIBYTES", 1024, 8), number("KEYS", KEYS, 100_000)
+    rounds, mebibytes, keys = number("RUNS", 3), number("MEBIBYTES", 1024, least=8), number("KEYS", KEYS, least=100_000)
     known = {"pass": Bench.half_dead, "keys": Bench.many_keys, "rates": Bench.rates, "latency": Bench.latency, "busy": Bench.busy}
-    parts = os.environ.get("PARTS", " ".join(known)).split()
-    if not parts or not set(parts) <= set(known):
-        sys.exit(f"bench-compaction: PARTS is {' '.join(parts) or 'empty'}; name some of {' '.join(known)}")
+    parts = chosen("PARTS", known)
     if not shutil.which("kcat"):
         sys.exit("bench-compaction: kcat is not installed: apt-get install kcat")
-    # A signal ends the script by an exception, so that the servers are stopped.
-    for code in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(code, lambda code, _: sys.exit(128 + code))
+    exit_on_signals()
     work = Path(tempfile.mkdtemp(prefix="bench-compaction-", dir=os.environ.get("BENCH_DIR", programs)))
     runs = []
     try:
@@ -243,7 +232,7 @@ def main() -> None:
             if index == 0 or part != "keys":
                 runs.append(known[part](bench))
                 print(f"round {index + 1}, {part}: {runs[-1]}", file=sys.stderr)
-    except (judge.Failed, packages.Missing) as failed:
+    except (Failed, Missing) as failed:
         sys.exit(f"bench-compaction: {failed}; logs are in {work}")
     shutil.rmtree(work)
     print_table(runs)

@@ -16,10 +16,9 @@ import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPConnection
-from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "http/tests/acceptance"))
-from cluster import BASE_PORT, NDJSON, Cluster, memory_mib, processor_seconds, started
+from harness.http_cluster import BASE_PORT, NDJSON, HttpCluster, started
+from harness.usage import cpu_seconds, memory_mib
 
 ROUNDS = int(os.environ.get("ROUNDS", 5))
 FOLLOWERS = 2000
@@ -84,7 +83,7 @@ def ndjson(programs):
                 count, cursor = count + page.body.count(b"\n"), page.headers["Quorate-Next"]
 
         def follow(path):
-            connection = HTTPConnection("127.0.0.1", cluster.port(), timeout=30)
+            connection = HTTPConnection("127.0.0.1", cluster.http_port(), timeout=30)
             connection.request("GET", f"{path}?follow")
             answer, count = connection.getresponse(), 0
             while count < RECORDS:
@@ -94,9 +93,9 @@ def ndjson(programs):
             connection.close()
 
         def rate(action, path):
-            before = processor_seconds(cluster.pid())
+            before = cpu_seconds([cluster.pid()])
             action(path)
-            return RECORDS / (processor_seconds(cluster.pid()) - before)
+            return RECORDS / (cpu_seconds([cluster.pid()]) - before)
 
         paths = [cluster.create(f"round-{number}") for number in range(ROUNDS)]
         for name, action in [("in", post), ("out, by pages", read_pages), ("out, with ?follow", follow)]:
@@ -108,17 +107,17 @@ def consoles(programs):
     with started(programs) as cluster:
         for number in range(10):
             cluster.ok("POST", cluster.create(f"topic-{number}", partitions=6), "record")
-        tabs = [(HTTPConnection("127.0.0.1", cluster.port(), timeout=30), page) for page in PAGES]
+        tabs = [(HTTPConnection("127.0.0.1", cluster.http_port(), timeout=30), page) for page in PAGES]
 
         def measure(are_open):
-            before, began = processor_seconds(cluster.pid()), time.monotonic()
+            before, began = cpu_seconds([cluster.pid()]), time.monotonic()
             for turn, (connection, page) in enumerate(tabs * 2, 1):
                 if are_open:
                     connection.request("GET", f"/console{page}", headers={"Accept": "text/html", "Accept-Encoding": "gzip, zstd"})
                     answer = connection.getresponse()
                     assert answer.read() and answer.status == 200, (page, answer.status)
                 time.sleep(max(0, began + turn * REFRESH_SECONDS / len(tabs) - time.monotonic()))
-            return 100 * (processor_seconds(cluster.pid()) - before) / (time.monotonic() - began)
+            return 100 * (cpu_seconds([cluster.pid()]) - before) / (time.monotonic() - began)
 
         measure(True)
         closed, opened = in_turns(measure)
@@ -130,7 +129,7 @@ def consoles(programs):
 def start(programs):
     """Restarts of a single node until it lists its topics; the same program with `--http-listen off` and with HTTP"""
     with tempfile.TemporaryDirectory(prefix="quorate-http-") as directory:
-        cluster = Cluster(programs, directory)
+        cluster = HttpCluster(programs, directory)
         command = [cluster.programs / "quorate-node", "--data-dir", f"{directory}/data", "--listen", f"127.0.0.1:{BASE_PORT}"]
         command += ["--peer-listen", f"127.0.0.1:{BASE_PORT + 100}", "--http-listen"]
 
@@ -139,7 +138,7 @@ def start(programs):
                 return connection.connect_ex(("127.0.0.1", BASE_PORT)) == 0
 
         def measure(has_http):
-            address, began = f"127.0.0.1:{cluster.port()}" if has_http else "off", time.monotonic()
+            address, began = f"127.0.0.1:{cluster.http_port()}" if has_http else "off", time.monotonic()
             node = subprocess.Popen([*command, address], env=cluster.environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
             try:
                 while not listens():

@@ -15,22 +15,19 @@ In the environment:
 import json
 import os
 import shutil
-import signal
 import statistics
 import sys
 import tempfile
 import time
 from pathlib import Path
 
-CLIENTS = Path(__file__).resolve().parent.parent / "node/tests/clients"
-sys.path.insert(0, str(CLIENTS))
-
-import judge  # noqa: E402
-import many_partitions  # noqa: E402
-import packages  # noqa: E402
-from apache_kafka import ApacheKafka  # noqa: E402
-from clusters import Quorate  # noqa: E402
-from kafka_tools import BATCH_BYTES, Tools  # noqa: E402
+from bench import many_partitions
+from harness import packages
+from harness.apache_kafka import ApacheKafka
+from harness.checks import Failed
+from harness.cluster import LocalCluster
+from harness.processes import exit_on_signals
+from kafka_tools import BATCH_BYTES, Tools
 
 # What each system is compared by, and how its table names it.
 SYSTEMS = {"quorate": "Quorate", "kafka": "Apache Kafka", "kafka-flush": "Apache Kafka, flush.messages=1"}
@@ -45,7 +42,7 @@ TOOLS = {
 
 def choose(system, programs, kept, work):
     if system == "quorate":
-        return Quorate(programs, work)
+        return LocalCluster(programs, work)
     return ApacheKafka(kept, work, ["log.flush.interval.messages=1"] if system == "kafka-flush" else [])
 
 
@@ -68,7 +65,7 @@ def measure(cluster, tools, messages, flushes):
         "rdkafka_performance -P": tools.rdkafka_produce(cluster, "rdkafka", sent),
         "rdkafka_performance -C": tools.rdkafka_consume(cluster, rdkafka, messages),
     }
-    if isinstance(cluster, Quorate):
+    if isinstance(cluster, LocalCluster):
         rates["quorate bench produce"] = tools.quorate(
             cluster, "produce", "own", "--messages", str(messages), "--batch-size", str(BATCH_BYTES))
         rates["quorate bench consume"] = tools.quorate(cluster, "consume", "own")
@@ -77,10 +74,9 @@ def measure(cluster, tools, messages, flushes):
 
 def many(cluster, kept):
     """Small records over many partitions. A server in Java needs a long warm-up."""
-    if isinstance(cluster, Quorate):
-        nodes = json.loads(cluster.run("local", "status", "--dir", cluster.directory, "--output", "json"))["nodes"]
-        return many_partitions.measure(cluster.servers, [node["pid"] for node in nodes], kept, 2, 8)
-    return many_partitions.measure(cluster.servers, [broker.pid for broker in cluster.brokers], kept, 20, 8)
+    if isinstance(cluster, LocalCluster):
+        return many_partitions.measure(cluster.servers, cluster.pids(), kept, 2, 8)
+    return many_partitions.measure(cluster.servers, cluster.pids(), kept, 20, 8)
 
 
 def run_round(number, systems, messages, programs, kept, work, tools):
@@ -124,17 +120,15 @@ def main():
     systems = os.environ.get("SYSTEMS", " ".join(SYSTEMS)).split()
     if not systems or not set(systems) <= set(SYSTEMS):
         sys.exit(f"bench-kafka: SYSTEMS is {' '.join(systems) or 'empty'}; name some of {' '.join(SYSTEMS)}")
-    # A signal ends the script by an exception, so that the servers are stopped.
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, lambda number, _: sys.exit(128 + number))
+    exit_on_signals()
     kept = programs.parent / "kafka-clients"
     work = Path(tempfile.mkdtemp(prefix="bench-kafka-", dir=os.environ.get("BENCH_DIR", programs)))
     results = []
     try:
-        tools = Tools(CLIENTS, kept)
+        tools = Tools(packages.CLIENTS, kept)
         for number in range(1, runs + 1):
             results += run_round(number, systems, messages, programs, kept, work, tools)
-    except (judge.Failed, packages.Missing) as failed:
+    except (Failed, packages.Missing) as failed:
         sys.exit(f"bench-kafka: {failed}; logs are in {work}")
     shutil.rmtree(work)
     lines = table(results)

@@ -14,26 +14,26 @@ In the environment:
 import json
 import os
 import re
-import signal
-import statistics
 import subprocess
 import sys
-import tempfile
 import time
-from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
-SCRIPTS = Path(__file__).resolve().parent
-sys.path.append(str(SCRIPTS.parent / "node/tests/clients"))
+from harness import packages
+from harness.checks import STEP_SECONDS, Failed, expect, wait_until
+from harness.cluster import LocalCluster
+from harness.ports import HOST, free_ports
+from harness.processes import exit_on_signals, output_of
+from harness.rounds import Figures, Rounds
+from harness.settings import bench_directory, number
 
-import judge  # noqa: E402
-import packages  # noqa: E402
-from clusters import HOST, Quorate, free_ports  # noqa: E402
-
+NATS_SOURCES = Path(__file__).resolve().parent / "bench/keys-nats"
 SYSTEMS = ("quorate", "nats", "nats-sync", "postgresql")
-WRITERS, RECORDS_PER_KEY, VALUE_BYTES, STEP_SECONDS = 300, 20, 200, 900
+WRITERS, RECORDS_PER_KEY, VALUE_BYTES = 300, 20, 200
+# The wait for the index is part of a measured duration.
+POLL_SECONDS = 0.05
 # A label, a figure, what it is compared with, and the goal for the ratio.
 LINES = [
     ("conditional appends/s", "conditional", "unconditional", "at least 0.8"),
@@ -48,41 +48,15 @@ LINES = [
     ("index size, bytes", "index bytes", "records", "at most 24"),
     ("pause after killing a leader, ms", "conditional pause", "append pause", "at most 1.5"),
 ]
-Figures = Iterator[tuple[str, float]]
-
-
-def number(name: str, default: int) -> int:
-    text = os.environ.get(name, str(default))
-    if not text.isdecimal() or int(text) < 1:
-        sys.exit(f"bench-keys: {name} is {text!r}; set it to a number of at least 1")
-    return int(text)
-
-
 RECORDS, RUNS, SECONDS = max(number("RECORDS", 10_000_000), 200_000), number("RUNS", 3), number("RUN_SECONDS", 5)
-
-
-def run(*command: object, **options: Any) -> str:
-    done = subprocess.run([str(word) for word in command], capture_output=True, text=True, timeout=STEP_SECONDS, **options)
-    judge.expect(done.returncode == 0, f"{Path(str(command[0])).name} has failed: {done.stderr.strip()}")
-    return str(done.stdout)
-
-
-def until(what: str, is_done: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + STEP_SECONDS
-    while not is_done():
-        judge.expect(time.monotonic() < deadline, f"timed out waiting until {what}")
-        time.sleep(0.05)
 
 
 class QuorateBench:
     def __init__(self, programs: Path, work: Path) -> None:
-        self.cluster, self.input = Quorate(programs, work), work / "input"
-
-    def call(self, line: str) -> Any:
-        return json.loads(self.cluster.run(*line.split(), "--output", "json", seconds=STEP_SECONDS))
+        self.cluster, self.input = LocalCluster(programs, work, seconds=STEP_SECONDS), work / "input"
 
     def keys(self, topic: str, options: str = "") -> Any:
-        return self.call(f"bench keys {topic} --seconds {SECONDS} {options}")
+        return self.cluster.call(f"bench keys {topic} --seconds {SECONDS} {options}")
 
     def write_input(self, count: int, size: int, keys: int, prefix: str = "") -> None:
         value = "x" * size
@@ -91,22 +65,29 @@ class QuorateBench:
 
     def produce(self, topic: str, options: str = "") -> float:
         """Returns the MB/s, counted until the leaders have indexed the records."""
-        produced = self.call(f"produce {topic} --key-separator : --file {self.input} --timeout 60s {options}")
+        produced = self.cluster.call(f"produce {topic} --key-separator : --file {self.input} --timeout 60s {options}")
         began = time.monotonic()
         self.wait_for_index(topic)
         return float(produced["bytes"] / 1e6 / (produced["seconds"] + time.monotonic() - began))
 
     def wait_for_index(self, topic: str) -> None:
-        until("the index is complete", lambda: all(of["indexed_to"] == of["end_offset"] for of in self.index(topic)))
+        def is_complete() -> bool:
+            return all(of["indexed_to"] == of["end_offset"] for of in self.index(topic))
+
+        wait_until("the index is complete", is_complete, poll_seconds=POLL_SECONDS)
 
     def replicas(self, topic: str) -> list[Any]:
-        return [replica for partition in self.call(f"topic describe {topic}")["partitions"] for replica in partition["replicas"]]
+        partitions = self.cluster.call(f"topic describe {topic}")["partitions"]
+        return [replica for partition in partitions for replica in partition["replicas"]]
+
+    def is_in_sync(self, topic: str) -> bool:
+        return all(replica["state"] == "in_sync" for replica in self.replicas(topic))
 
     def index(self, topic: str) -> Any:
-        return self.call(f"topic describe {topic}").get("key_index", [])
+        return self.cluster.call(f"topic describe {topic}").get("key_index", [])
 
     def create(self, topic: str, options: str = "--index-keys") -> None:
-        self.call(f"topic create {topic} --partitions 4 {options}")
+        self.cluster.call(f"topic create {topic} --partitions 4 {options}")
 
     def bulk(self) -> Figures:
         for size in (VALUE_BYTES, 1024):
@@ -115,7 +96,7 @@ class QuorateBench:
                 for topic, options in (("plain", ""), ("indexed", "--index-keys")):
                     self.create(topic, options)
                     yield f"{topic} {size}", self.produce(topic)
-                    self.call(f"topic delete {topic} --yes")
+                    self.cluster.call(f"topic delete {topic} --yes")
 
     def fill(self, topic: str, count: int) -> None:
         """The keys 0 to 499 get each record in a batch of its own, at 20 places between bulk writes of all other keys."""
@@ -126,20 +107,20 @@ class QuorateBench:
         self.write_input(500, VALUE_BYTES, 500)
         for _ in range(RECORDS_PER_KEY):
             self.produce(topic, "--batch-size 1")
-            self.call(f"produce {topic} --key-separator : --file {other} --timeout 60s")
+            self.cluster.call(f"produce {topic} --key-separator : --file {other} --timeout 60s")
         self.wait_for_index(topic)
 
     def pause(self, operation: str) -> float:
         """Returns the longest latency while a leader is killed."""
-        leader = self.call("topic describe large")["partitions"][0]["leader"]
+        leader = self.cluster.call("topic describe large")["partitions"][0]["leader"]
         line = f"bench keys large --seconds 4 --clients 16 --operation {operation} --output json"
-        with subprocess.Popen([self.cluster.quorate, *line.split()], env=self.cluster.environment, stdout=subprocess.PIPE) as bench:
+        with self.cluster.spawn(*line.split(), stdout=subprocess.PIPE) as bench:
             time.sleep(1)
-            self.cluster.run("local", "kill", str(leader), "--dir", self.cluster.directory)
+            self.cluster.kill(leader)
             output = bench.communicate(timeout=STEP_SECONDS)[0]
-        judge.expect(bench.returncode == 0, "the writers did not survive the loss of a leader")
-        self.cluster.run("local", "restart", str(leader), "--dir", self.cluster.directory)
-        until("all replicas are in sync", lambda: all(of["state"] == "in_sync" for of in self.replicas("large")))
+        expect(bench.returncode == 0, "the writers did not survive the loss of a leader")
+        self.cluster.restart(leader)
+        wait_until("all replicas are in sync", lambda: self.is_in_sync("large"), poll_seconds=POLL_SECONDS)
         return float(json.loads(output)["ack_ms"]["max"])
 
     def measure(self) -> Figures:
@@ -171,7 +152,7 @@ def quorate(programs: Path, work: Path, stack: ExitStack) -> Figures:
 
 
 def nats(system: str, programs: Path, work: Path, stack: ExitStack) -> Figures:
-    (program,), _ = packages.prepare(SCRIPTS / "bench-keys-nats", programs.parent / "kafka-clients")
+    (program,) = packages.prepare(NATS_SOURCES, programs.parent / "kafka-clients").command
     base, sync = free_ports(), "always" if system == "nats-sync" else "2m"
     routes = json.dumps([f"nats://{HOST}:{base + 100 + node}" for node in range(3)])
     for node in range(3):
@@ -182,35 +163,35 @@ def nats(system: str, programs: Path, work: Path, stack: ExitStack) -> Figures:
         )
         stack.callback(stack.enter_context(subprocess.Popen([program, "serve", config], stderr=subprocess.DEVNULL)).kill)
     for _ in range(RUNS):
-        yield system, float(run(program, "write", f"nats://{HOST}:{base}", WRITERS, SECONDS))
+        yield system, float(output_of(program, "write", f"nats://{HOST}:{base}", WRITERS, SECONDS))
 
 
 def postgresql(work: Path, stack: ExitStack) -> Figures:
     found = sorted(Path("/usr/lib/postgresql").glob("*/bin/initdb"))
-    judge.expect(bool(found), "PostgreSQL is not installed; run apt-get install postgresql, or omit it from SYSTEMS")
+    expect(bool(found), "PostgreSQL is not installed; run apt-get install postgresql, or omit it from SYSTEMS")
     tools, base = found[-1].parent, free_ports()
     # PostgreSQL does not run as root.
     options: dict[str, Any] = {"cwd": work, "user": "postgres"} if os.geteuid() == 0 else {"cwd": work}
     work.chmod(0o777)
     server = ["--host", HOST, "--port", base, "--username", "bench"]
-    run(tools / "initdb", "--auth", "trust", "--username", "bench", "0", **options)
+    output_of(tools / "initdb", "--auth", "trust", "--username", "bench", "0", **options)
     for node in range(3):
         if node > 0:
-            run(tools / "pg_basebackup", *server, "--write-recovery-conf", "--checkpoint", "fast", "--pgdata", node, **options)
+            output_of(tools / "pg_basebackup", *server, "--write-recovery-conf", "--checkpoint", "fast", "--pgdata", node, **options)
         settings = f"-p {base + node} -h {HOST} -k '' -N {WRITERS + 20} -B 512MB -c synchronous_standby_names='ANY 1 (*)'"
-        run(tools / "pg_ctl", "start", "--pgdata", node, "--log", f"{node}.log", "--options", settings, **options)
-        stack.callback(run, tools / "pg_ctl", "stop", "--pgdata", node, "--mode", "immediate", **options)
+        output_of(tools / "pg_ctl", "start", "--pgdata", node, "--log", f"{node}.log", "--options", settings, **options)
+        stack.callback(output_of, tools / "pg_ctl", "stop", "--pgdata", node, "--mode", "immediate", **options)
     table = "CREATE TABLE events (key text, version bigint, value text, PRIMARY KEY (key, version))"
-    run(tools / "psql", *server, "--command", table, "postgres", **options)
+    output_of(tools / "psql", *server, "--command", table, "postgres", **options)
     (work / "append.sql").write_text(
         f"\\set count :count + 1\n\\set key :count / {RECORDS_PER_KEY} * {WRITERS} + :client_id\n"
         f"INSERT INTO events VALUES (:key, :count, repeat('x', {VALUE_BYTES}));\n"
     )
     for index in range(RUNS):
         load = ["--no-vacuum", "--protocol", "prepared", "--client", WRITERS, "--time", SECONDS, "--define", f"count={index * 10**9}"]
-        output = run(tools / "pgbench", *server, *load, "--file", "append.sql", "postgres", **options)
+        output = output_of(tools / "pgbench", *server, *load, "--file", "append.sql", "postgres", **options)
         rates = re.findall(r"^tps = (\S+)", output, re.MULTILINE)
-        judge.expect(bool(rates), "pgbench has completed no transaction; raise RUN_SECONDS")
+        expect(bool(rates), "pgbench has completed no transaction; raise RUN_SECONDS")
         yield "postgresql", float(rates[0])
 
 
@@ -219,24 +200,20 @@ def main() -> None:
     if len(sys.argv) != 2 or not set(systems) <= set(SYSTEMS):
         sys.exit(__doc__)
     programs = Path(sys.argv[1]).resolve()
-    # A signal ends the script by an exception, so that the servers are stopped.
-    for code in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(code, lambda code, _: sys.exit(128 + code))
-    runs: dict[str, list[float]] = {}
+    exit_on_signals()
+    rounds = Rounds()
     try:
         for system in systems:
             with ExitStack() as stack:
-                work = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-keys-", dir=os.environ.get("BENCH_DIR"))))
+                work = stack.enter_context(bench_directory())
                 starts = {"quorate": quorate(programs, work, stack), "postgresql": postgresql(work, stack)}
-                for name, value in starts.get(system) or nats(system, programs, work, stack):
-                    print(f"{name}: {value:.2f}", file=sys.stderr)
-                    runs.setdefault(name, []).append(value)
-    except (judge.Failed, packages.Missing, subprocess.TimeoutExpired) as failed:
+                rounds.record(starts.get(system) or nats(system, programs, work, stack))
+    except (Failed, packages.Missing, subprocess.TimeoutExpired) as failed:
         sys.exit(f"bench-keys: {failed}")
     print(f"{'FIGURE':48} {'VALUE':>12}  {'COMPARED WITH':26} {'RATIO':>6}  GOAL")
     for label, name, other, goal in LINES:
-        if name in runs and other in runs:
-            ours, theirs = statistics.median(runs[name]), statistics.median(runs[other])
+        if name in rounds and other in rounds:
+            ours, theirs = rounds.median(name), rounds.median(other)
             print(f"{label:48} {ours:12.2f}  {other:14}{theirs:12.2f} {ours / theirs:6.2f}  {goal}".rstrip())
 
 

@@ -12,30 +12,34 @@ In the environment:
 
 import json
 import os
-import signal
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
-from archive_tools import HOST, Failed, expect, run, until
-from many_partitions import cpu_seconds
+from harness.checks import STEP_SECONDS, Failed, expect, wait_until
+from harness.cli import Cli
+from harness.ports import HOST
+from harness.processes import exit_on_signals, output_of
+from harness.settings import bench_directory
+from harness.usage import cpu_seconds, memory_bytes
 
 PORT = int(os.environ.get("BASE_PORT", "29101"))
 SERVER = f"{HOST}:{PORT}"
-TOPIC_PARTITIONS, STEP_SECONDS, SETTLE_SECONDS, IDLE_SECONDS = 1000, 3600, 10, 10
+TOPIC_PARTITIONS, WAIT_SECONDS, SETTLE_SECONDS, IDLE_SECONDS = 1000, 3600, 10, 10
 PAGES = ("console", "console/nodes", "console/topics", "console/topics/t0", "metrics")
 
 
-class Cluster:
-    """Nodes that are numbered from 0. The clients use the first one."""
+class Cluster(Cli):
+    """Nodes that are numbered from 0, and started individually instead of by `quorate local`. The clients use the first one."""
 
     def __init__(self, programs: Path, work: Path) -> None:
-        self.programs, self.work = programs, work
+        super().__init__(programs / "quorate", work, STEP_SECONDS)
+        self.flags = ["--server", SERVER, "--timeout", "300s"]
+        self.programs = programs
         self.nodes: dict[int, subprocess.Popen[bytes]] = {}
 
     def start(self, number: int) -> None:
@@ -44,7 +48,7 @@ class Cluster:
         seeds = ",".join(f"{HOST}:{PORT + 100 + seed}" for seed in range(3))
         command = [str(self.programs / "quorate-node"), f"--data-dir={self.work}/{number}", f"--seeds={seeds}", *flags]
         with (self.work / f"{number}.log").open("a") as log:
-            self.nodes[number] = subprocess.Popen(command, stdout=log, stderr=log, env=os.environ | {"QUORATE_WORKER_THREADS": "1"})
+            self.nodes[number] = subprocess.Popen(command, stdout=log, stderr=log, env=self.environment | {"QUORATE_WORKER_THREADS": "1"})
 
     def kill(self, number: int) -> None:
         node = self.nodes.pop(number)
@@ -57,14 +61,8 @@ class Cluster:
         for node in self.nodes.values():
             node.wait()
 
-    def command(self, line: str) -> list[str]:
-        return [str(self.programs / "quorate"), "--server", SERVER, "--output", "json", "--timeout", "300s", *line.split()]
-
-    def call(self, line: str, **options: Any) -> Any:
-        return json.loads(run(*self.command(line), **options))
-
     def try_call(self, line: str) -> Any:
-        done = subprocess.run(self.command(line), capture_output=True, text=True, timeout=STEP_SECONDS)
+        done = self.attempt(*line.split(), "--output", "json", seconds=WAIT_SECONDS)
         return json.loads(done.stdout) if done.returncode == 0 else None
 
     def wait(self, what: str, line: str, **expected: object) -> None:
@@ -72,7 +70,7 @@ class Cluster:
         began = time.monotonic()
         while (found := self.try_call(line)) is None or any(found[name] != value for name, value in expected.items()):
             waited = time.monotonic() - began
-            expect(waited < STEP_SECONDS, f"timed out waiting until {what}")
+            expect(waited < WAIT_SECONDS, f"timed out waiting until {what}")
             time.sleep(0.1 + min(waited / 20, 5))
 
     def node(self, number: int) -> Any:
@@ -86,8 +84,7 @@ class Cluster:
         return cpu_seconds([node.pid for node in self.nodes.values()])
 
     def memory_mb(self) -> float:
-        pages = (int(Path(f"/proc/{node.pid}/statm").read_text().split()[1]) for node in self.nodes.values())
-        return max(pages) * os.sysconf("SC_PAGESIZE") / 1e6
+        return max(memory_bytes(node.pid) for node in self.nodes.values()) / 1e6
 
 
 @contextmanager
@@ -110,7 +107,7 @@ def write(cluster: Cluster, topics: dict[str, int], value: str) -> None:
 def check_records(cluster: Cluster, topics: dict[str, int], values: list[str]) -> None:
     for topic, partitions in topics.items():
         found: dict[int, list[str]] = {}
-        for line in run(*cluster.command(f"consume {topic} --format json")).splitlines():
+        for line in cluster.run("consume", topic, "--format", "json", "--output", "json").splitlines():
             record = json.loads(line)
             found.setdefault(record["partition"], []).extend({record["value"]} - {"kafka"})
         expect(found == dict.fromkeys(range(partitions), values), f"topic {topic} does not have exactly the records that were written")
@@ -121,16 +118,16 @@ def serve_clients(cluster: Cluster, topics: dict[str, int]) -> None:
         expect(len(cluster.call("topic list")) == len(topics), "the list of topics is incomplete")
         expect(len(cluster.call("topic describe t0")["partitions"]) == topics["t0"], "the description is incomplete")
     with step("a Kafka client lists all partitions"):
-        listed = json.loads(run("kcat", "-b", SERVER, "-L", "-J", "-m", 60))["topics"]
+        listed = json.loads(output_of("kcat", "-b", SERVER, "-L", "-J", "-m", 60))["topics"]
         led = {of["topic"]: sum(partition["leader"] > 0 for partition in of["partitions"]) for of in listed}
         expect(topics.items() <= led.items(), "a Kafka client does not see all leaders")
     with step("it writes a record, and reads a topic"):
-        run("kcat", "-b", SERVER, "-P", "-t", "t0", "-p", 0, input="kafka\n")
-        read = run("kcat", "-b", SERVER, "-C", "-t", "t0", "-e", "-q").split()
+        output_of("kcat", "-b", SERVER, "-P", "-t", "t0", "-p", 0, input="kafka\n")
+        read = output_of("kcat", "-b", SERVER, "-C", "-t", "t0", "-e", "-q").split()
         expect(sorted(read) == ["first"] * topics["t0"] + ["kafka"], "a Kafka client has read other records")
     with step(f"the console serves {len(PAGES) - 1} pages, and the metrics"):
         for page in PAGES:
-            run("curl", "-fsS", "--noproxy", "*", f"http://{HOST}:{PORT + 200}/{page}")
+            output_of("curl", "-fsS", "--noproxy", "*", f"http://{HOST}:{PORT + 200}/{page}")
 
 
 def measure(cluster: Cluster, count: int, partitions: int) -> None:
@@ -156,7 +153,7 @@ def measure(cluster: Cluster, count: int, partitions: int) -> None:
     leaders = cluster.leaders(without=-1)
     with step(f"kill -9: its {leaders - cluster.leaders(without=victim):,} partitions have new leaders"):
         cluster.kill(victim)
-        until("all partitions have leaders", lambda: cluster.leaders(without=victim) >= leaders)
+        wait_until("all partitions have leaders", lambda: cluster.leaders(without=victim) >= leaders)
     cluster.wait("the node is down", "cluster info", nodes_up=added - 1)
     with step("the node restarts, and the cluster is healthy"):
         cluster.start(victim)
@@ -179,14 +176,12 @@ def main() -> None:
     sizes = [size.split(":") for size in sys.argv[2:]]
     if not sizes or not all(len(size) == 2 and all(map(str.isdecimal, size)) and int(size[0]) > 4 and int(size[1]) for size in sizes):
         sys.exit(__doc__)
-    # A signal ends the script by an exception, so that the nodes are stopped.
-    for code in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(code, lambda code, _: sys.exit(128 + code))
+    exit_on_signals()
     for count, partitions in sizes:
         print(f"{count} nodes, {int(partitions):,} partitions", flush=True)
         with ExitStack() as stack:
-            work = stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-limits-", dir=os.environ.get("BENCH_DIR")))
-            cluster = Cluster(Path(sys.argv[1]).resolve(), Path(work))
+            work = stack.enter_context(bench_directory())
+            cluster = Cluster(Path(sys.argv[1]).resolve(), work)
             stack.callback(cluster.stop)
             try:
                 measure(cluster, int(count), int(partitions))

@@ -18,12 +18,15 @@ In the environment:
 
 import json
 import os
-import signal
 import statistics
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
+
+from harness.checks import Failed
+from harness.cluster import LocalCluster
+from harness.processes import exit_on_signals
 
 RUNS = int(os.environ.get("RUNS", 5))
 SECONDS = int(os.environ.get("RUN_SECONDS", 6))
@@ -43,50 +46,29 @@ WORKLOADS = [
 ]
 
 
-class Cluster:
+class Cluster(LocalCluster):
     """Three nodes of one build."""
 
     def __init__(self, build, client, work, number):
         self.is_secure = build.endswith(SECURE)
-        self.programs = Path(build.removesuffix(SECURE)).resolve()
-        self.client = client
-        self.directory = work / f"cluster-{number}"
-        self.port = BASE_PORT + 10 * number
-        # A secure cluster saves its login among the contexts, which must not be those of the user.
         home = work / f"home-{number}"
         home.mkdir()
-        self.environment = {**os.environ, "HOME": str(home), "XDG_CONFIG_HOME": str(home), "QUORATE_NODE_BIN": str(self.programs / "quorate-node")}
-        if not self.is_secure:
-            self.environment["QUORATE_SERVER"] = f"127.0.0.1:{self.port}"
+        super().__init__(Path(build.removesuffix(SECURE)).resolve(), home, BASE_PORT + 10 * number, seconds=120, client=client)
+        self.environment["QUORATE_SERVER"] = f"127.0.0.1:{self.ports[0]}"
 
-    def start(self):
-        secure = ["--secure"] if self.is_secure else []
-        self.local("start", "--detach", "--base-port", str(self.port), *secure)
-        nodes = json.loads(self.local("status", "--output", "json"))["nodes"]
-        self.pids = ",".join(str(node["pid"]) for node in nodes)
+    def prepare(self):
+        self.start(is_secure=self.is_secure)
+        self.node_pids = ",".join(map(str, self.pids()))
         for topic, partitions in PARTITIONS.items():
-            self.run(self.client, "topic", "create", topic, "--partitions", str(partitions), "--replication-factor", "3", "--timeout", "60s")
-
-    def stop(self):
-        if self.directory.exists():
-            self.local("stop")
-
-    def local(self, *arguments):
-        return self.run(self.programs / "quorate", "local", *arguments, "--dir", str(self.directory))
-
-    def run(self, *command):
-        done = subprocess.run(command, env=self.environment, capture_output=True, text=True, timeout=120)
-        if done.returncode != 0:
-            sys.exit(f"bench: {command[1]} {command[2]} failed: {done.stderr.strip()}")
-        return done.stdout
+            self.run("topic", "create", topic, "--partitions", partitions, "--replication-factor", "3", "--timeout", "60s")
 
     def bench(self, topic, workload):
-        command = [self.client, "--output", "json", "bench", *workload, "--topic", topic]
+        command = ["--output", "json", "bench", *workload, "--topic", topic]
         if workload[0] != "consume":
             command += ["--seconds", str(SECONDS)]
         if workload[0] == "latency":
-            command.append(f"--node-pids={self.pids}")
-        return subprocess.Popen(command, env=self.environment, stdout=subprocess.PIPE, text=True)
+            command.append(f"--node-pids={self.node_pids}")
+        return self.spawn(*command, stdout=subprocess.PIPE, text=True)
 
 
 def field(result, name):
@@ -125,15 +107,15 @@ def main():
         if not (Path(build.removesuffix(SECURE)) / "quorate-node").is_file():
             sys.exit(f"bench: {build.removesuffix(SECURE)} has no quorate-node: name two directories with programs")
     client = Path(builds[1].removesuffix(SECURE)).resolve() / "quorate"
-    # A signal ends the script by an exception, so that the clusters are stopped.
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, lambda number, _: sys.exit(128 + number))
+    exit_on_signals()
     with tempfile.TemporaryDirectory(prefix="bench-", dir=os.environ.get("BENCH_DIR", client.parent)) as work:
         clusters = [Cluster(build, client, Path(work), number) for number, build in enumerate(builds)]
         try:
             for cluster in clusters:
-                cluster.start()
+                cluster.prepare()
             show(measure(clusters))
+        except Failed as failed:
+            sys.exit(f"bench: {failed}")
         finally:
             for cluster in clusters:
                 cluster.stop()

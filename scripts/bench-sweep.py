@@ -15,7 +15,6 @@ In the environment:
 import json
 import os
 import shutil
-import signal
 import statistics
 import subprocess
 import sys
@@ -26,12 +25,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from archive_tools import Failed, expect, run
-from many_partitions import CLIENTS, Missing
-from sweep_systems import SOURCES, System
-
-# isort: split
-import packages
+from bench.sweep_systems import SOURCES, System
+from harness import packages
+from harness.checks import Failed
+from harness.packages import CLIENTS, Missing
+from harness.processes import exit_on_signals, output_of
 
 SECONDS, RETENTION_SECONDS = int(os.environ.get("RUN_SECONDS", "10")), int(os.environ.get("RETENTION_SECONDS", "1200"))
 RUNS = int(os.environ.get("RUNS", "1"))
@@ -89,25 +87,24 @@ class Sweep:
     def __init__(self, programs: Path) -> None:
         self.quorate, self.kept = programs / "quorate", programs.parent / "kafka-clients"
         self.java = [*JAVA, "-cp", packages.classes(CLIENTS / "apache-kafka", self.kept)]
-        self.environment = os.environ | packages.prepare(CLIENTS / "confluent-kafka", self.kept)[1]
+        self.environment = os.environ | packages.prepare(CLIENTS / "confluent-kafka", self.kept).variables
         self.curves: dict[str, str] = {}
         self.has_failed = False
 
     def tool(self, system: System, name: str, line: str) -> str:
-        return run(*self.java, f"org.apache.kafka.tools.{name}", "--bootstrap-server", system.servers(), *line.split())
+        return output_of(*self.java, f"org.apache.kafka.tools.{name}", "--bootstrap-server", system.servers(), *line.split())
 
     def load(self, system: System, topic: str, case: Case, *phases: tuple[int, int]) -> list[Any]:
         """Runs phases of a rate and a duration, where 0 is full speed. Kafka gets librdkafka in place of the SDK."""
         if case.client == "sdk" and not system.is_kafka:
             common = f"--server {system.servers()} --topic {topic} --producers {case.producers} --output json"
             lines = [(f"latency --warm-up 0s --rate {rate}" if rate else "produce") + f" --seconds {seconds}" for rate, seconds in phases]
-            return [json.loads(run(self.quorate, "bench", *line.split(), *common.split())) for line in lines]
+            return [json.loads(output_of(self.quorate, "bench", *line.split(), *common.split())) for line in lines]
         program = [*self.java, SOURCES / "Load.java"] if case.client == "java" else [sys.executable, SOURCES / "load.py"]
         command = [*program, system.servers(topic == "tls"), topic, str(case.producers), case.keys, *(f"{a}:{b}" for a, b in phases)]
         environment = self.environment | ({"CA": str(system.certificate)} if topic == "tls" else {})
-        done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=sum(b for _, b in phases) + 600)
-        expect(done.returncode == 0, f"the producer has failed: {done.stderr.strip()}")
-        return [json.loads(line) for line in done.stdout.splitlines() if line.startswith("{")]
+        output = output_of(*command, env=environment, seconds=sum(seconds for _, seconds in phases) + 600)
+        return [json.loads(line) for line in output.splitlines() if line.startswith("{")]
 
     def drain(self, system: System, case: Case, records: int) -> tuple[float, Any]:
         """Returns the MB/s of a consumer of the backlog, and the result of the light load beside it."""
@@ -129,9 +126,7 @@ class Sweep:
     def plot(self, file: str) -> None:
         data = f'names = "{" ".join(self.curves)}"\n$points << END\n' + "\n\n".join(self.curves.values()) + "END\n"
         script = data + (SOURCES / "curve.gnuplot").read_text()
-        done = subprocess.run(["gnuplot"], input=script, capture_output=True, text=True, timeout=60)
-        expect(done.returncode == 0, f"gnuplot has failed: {done.stderr.strip()}")
-        Path(file).write_text(done.stdout)
+        Path(file).write_text(output_of("gnuplot", input=script, seconds=60))
 
     def measure(self, system: System, name: str, case: Case, seconds: int, is_last: bool = True) -> Figures:
         retention = f"--config retention.bytes={256 << 20} --config segment.bytes={64 << 20}" * (name == "retention")
@@ -169,7 +164,7 @@ class Sweep:
                 what = f"{name:9} {case.sync_ms:7} {case.partitions:10} {case.producers:3} {case.client:10} {case.keys:7}"
                 try:
                     print(what, self.medians(system, name, case, seconds), label, flush=True)
-                except (Failed, subprocess.TimeoutExpired) as failed:
+                except Failed as failed:
                     print(f"bench-sweep: case {name} of {label}: {failed}", file=sys.stderr)
                     self.has_failed = True
                     return names[count:]
@@ -182,9 +177,7 @@ def main() -> None:
         sys.exit(__doc__)
     if "PLOT" in os.environ and not shutil.which("gnuplot"):
         sys.exit("bench-sweep: PLOT needs gnuplot, which is not installed: apt-get install gnuplot-nox")
-    # A signal ends the script by an exception, so that the servers are stopped.
-    for code in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(code, lambda code, _: sys.exit(128 + code))
+    exit_on_signals()
     print("CASE      SYNC MS PARTITIONS PRODUCERS      RECORDS    MB/S  P50 MS  P99 MS SYNCS/MB WRITES/MB  BYTES SYSTEM")
     try:
         sweep = Sweep(Path(systems[0]).resolve())

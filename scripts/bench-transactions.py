@@ -26,21 +26,20 @@ import struct
 import sys
 import tempfile
 import time
-from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
+import kafka_tools
+from harness import packages
+from harness.apache_kafka import ApacheKafka
+from harness.checks import Failed, expect
+from harness.cluster import LocalCluster
+from harness.packages import CLIENTS
+from harness.processes import exit_on_signals
+from harness.settings import chosen, number
+from harness.wire import Wire, string
+
 SCRIPTS = Path(__file__).resolve().parent
-CLIENTS = SCRIPTS.parent / "node/tests/clients"
-sys.path.append(str(CLIENTS))
-
-import judge  # noqa: E402
-import kafka_tools  # noqa: E402
-import packages  # noqa: E402
-from apache_kafka import ApacheKafka  # noqa: E402
-from clusters import Quorate  # noqa: E402
-from wire import Wire, string  # noqa: E402
-
 FIND_COORDINATOR = 10
 STEP_SECONDS = 90
 SYSTEMS = ("quorate", "kafka", "kafka-flush")
@@ -65,7 +64,7 @@ class Bench:
         self.programs, self.work, self.seconds = programs, work, seconds
         self.kept = programs.parent / "kafka-clients"
         self.classes = packages.classes(CLIENTS / "apache-kafka", self.kept)
-        sys.path.append(packages.prepare(CLIENTS / "confluent-kafka", self.kept)[1]["PYTHONPATH"])
+        sys.path.append(packages.prepare(CLIENTS / "confluent-kafka", self.kept).variables["PYTHONPATH"])
         self.librdkafka = importlib.import_module("confluent_kafka")
         self.admin = importlib.import_module("confluent_kafka.admin")
 
@@ -73,12 +72,12 @@ class Bench:
         """Each system starts empty and runs alone."""
         directory = Path(tempfile.mkdtemp(dir=self.work))
         settings = ["log.flush.interval.messages=1"] if system == "kafka-flush" else []
-        cluster = Quorate(self.programs, directory) if system == "quorate" else ApacheKafka(self.kept, directory, settings)
+        cluster = LocalCluster(self.programs, directory) if system == "quorate" else ApacheKafka(self.kept, directory, settings)
         try:
             cluster.start()
             figures = self.measure(cluster, rows)
         except self.librdkafka.KafkaException as error:
-            raise judge.Failed(f"librdkafka has failed on {system}: {error}") from None
+            raise Failed(f"librdkafka has failed on {system}: {error}") from None
         finally:
             # The last Kafka broker would wait for its controllers until a timeout.
             for broker in getattr(cluster, "brokers", []):
@@ -93,7 +92,7 @@ class Bench:
             created.result(STEP_SECONDS)
         figures = {}
         if of_java := [row for row in rows if row in JAVA_ROWS]:
-            program = ["java", "-Xmx512M", "-cp", self.classes, SCRIPTS / "TransactionsBench.java"]
+            program = ["java", "-Xmx512M", "-cp", self.classes, SCRIPTS / "bench/TransactionsBench.java"]
             output = kafka_tools.run([*program, cluster.servers, self.seconds, *of_java])
             figures = {name: float(value) for name, value in re.findall(r"^figure (\w+) (\S+)$", output, re.MULTILINE)}
         if "librdkafka" in rows:
@@ -143,17 +142,11 @@ class Bench:
         with wire.socket:
             # A response of version 1 ends with the coordinator's port.
             (port,) = struct.unpack(">i", wire.call(FIND_COORDINATOR, 1, string(name) + b"\1")[-4:])
-        judge.expect(port in cluster.ports, f"the transactional id {name} has no coordinator")
-        os.kill(pids(cluster)[cluster.ports.index(port)], signal.SIGKILL)
+        expect(port in cluster.ports, f"the transactional id {name} has no coordinator")
+        os.kill(cluster.pids()[cluster.ports.index(port)], signal.SIGKILL)
         began = time.monotonic()
         self.commit_one(producer, name)
         return time.monotonic() - began
-
-
-def pids(cluster: Any) -> list[int]:
-    if isinstance(cluster, ApacheKafka):
-        return [broker.pid for broker in cluster.brokers]
-    return [node["pid"] for node in json.loads(cluster.run("local", "status", "--dir", cluster.directory, "--output", "json"))["nodes"]]
 
 
 def compare_builds(baseline: str, programs: Path, is_quick: bool) -> None:
@@ -176,31 +169,16 @@ def print_table(runs: list[dict[str, float]]) -> None:
             print(f"{label:40} {ours:9.2f}  {beside:13} {comparison}  {goal}".rstrip(), flush=True)
 
 
-def number(name: str, default: int) -> int:
-    text = os.environ.get(name, str(default))
-    if not text.isdecimal() or int(text) < 1:
-        sys.exit(f"bench-transactions: {name} is {text!r}; set it to a number of at least 1")
-    return int(text)
-
-
-def chosen(name: str, known: Iterable[str]) -> list[str]:
-    names = os.environ.get(name, " ".join(known)).split()
-    if not names or not set(names) <= set(known):
-        sys.exit(f"bench-transactions: {name} is {' '.join(names) or 'empty'}; name some of {' '.join(known)}")
-    return [one for one in known if one in names]
-
-
 def main() -> None:
     if len(sys.argv) != 2:
         sys.exit(__doc__)
     programs, baseline, is_quick = Path(sys.argv[1]).resolve(), os.environ.get("BASELINE"), os.environ.get("QUICK", "0") not in ("", "0")
     rounds, seconds = number("RUNS", 1 if is_quick else 3), number("RUN_SECONDS", 2 if is_quick else 10)
-    rows, systems = chosen("ROWS", ROWS), chosen("SYSTEMS", SYSTEMS)
+    rows = sorted(set(chosen("ROWS", ROWS)), key=ROWS.index)
+    systems = sorted(set(chosen("SYSTEMS", SYSTEMS)), key=SYSTEMS.index)
     if baseline and not Path(baseline, "quorate-node").is_file():
         sys.exit(f"bench-transactions: {baseline} has no quorate-node; set BASELINE to a directory with the binaries of a build")
-    # A signal ends the script by an exception, so that the servers are stopped.
-    for code in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(code, lambda code, _: sys.exit(128 + code))
+    exit_on_signals()
     work = Path(tempfile.mkdtemp(prefix="bench-transactions-", dir=os.environ.get("BENCH_DIR", programs)))
     runs = []
     try:
@@ -209,7 +187,7 @@ def main() -> None:
             if wanted := [row for row in rows if row == "java" or (row != "baseline" and system != "kafka-flush")]:
                 runs.append(bench.run(system, wanted))
                 print(f"round {index + 1}: {runs[-1]}", file=sys.stderr)
-    except (judge.Failed, packages.Missing) as failed:
+    except (Failed, packages.Missing) as failed:
         sys.exit(f"bench-transactions: {failed}; logs are in {work}")
     shutil.rmtree(work)
     print_table(runs)

@@ -5,8 +5,8 @@ import os
 import re
 import subprocess
 
-import judge
-import packages
+from harness import packages
+from harness.checks import Failed, expect
 
 RECORD_BYTES = 1024
 PARTITIONS = 4
@@ -46,7 +46,7 @@ class Tools:
     def rdkafka_produce(self, cluster, topic, messages):
         settings = ["-X", f"batch.size={BATCH_BYTES}", "-X", "linger.ms=5"]
         said = self.rdkafka_run(cluster, "-P", "-t", topic, "-s", RECORD_BYTES, "-c", messages, "-a", -1, *settings)
-        judge.expect(f" {messages} delivered" in said, f"not all records were delivered: {said.strip()}")
+        expect(f" {messages} delivered" in said, f"not all records were delivered: {said.strip()}")
         return megabytes(re.findall(r"(\d+) msgs/s", said))
 
     def rdkafka_consume(self, cluster, topic, messages):
@@ -67,15 +67,15 @@ def run(command):
     try:
         done = subprocess.run(command, capture_output=True, text=True, timeout=RUN_SECONDS, env={**os.environ, "LC_ALL": "C"})
     except subprocess.TimeoutExpired:
-        raise judge.Failed(f"{' '.join(command[:1] + command[4:5])} has not ended after {RUN_SECONDS} s") from None
+        raise Failed(f"{' '.join(command[:1] + command[4:5])} has not ended after {RUN_SECONDS} s") from None
     said = done.stdout + done.stderr
     if done.returncode != 0:
-        raise judge.Failed(f"{' '.join(command)}: {said.strip()}")
+        raise Failed(f"{' '.join(command)}: {said.strip()}")
     return said
 
 
 def megabytes(rates):
     """The last of the rates that a tool has printed, each in records a second."""
     if not rates:
-        raise judge.Failed("a tool has printed no rate")
+        raise Failed("a tool has printed no rate")
     return float(rates[-1]) * RECORD_BYTES / 1e6

@@ -4,83 +4,78 @@
     chaos-tests/tests/mixed_versions.py OLD_BIN_DIR NEW_BIN_DIR
 """
 
-import json
-import os
 import random
-import signal
 import subprocess
 import sys
 import tempfile
 import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[2] / "scripts"))
 
-from archive_tools import Failed, expect, free_ports, run, until  # noqa: E402
+from harness.checks import STEP_SECONDS, Failed, expect, wait_until  # noqa: E402
+from harness.cluster import LocalCluster  # noqa: E402
+from harness.processes import exit_on_signals  # noqa: E402
 
 PARTITIONS, TIMEOUT = 24, 120
 
 
-class Cluster:
+class Cluster(LocalCluster):
     """Nodes 1 and 2 run the first build, and all others the second. The old build forms the cluster, which keeps its level."""
 
     def __init__(self, builds, first, second, stack):
-        self.builds, self.names = builds, {1: first, 2: first, 3: second, 4: second}
-        self.work, port = stack.enter_context(tempfile.TemporaryDirectory(prefix="mixed-versions-")), free_ports()
-        self.environment = {name: value for name, value in os.environ.items() if not name.startswith("QUORATE_")}
-        self.environment |= {"XDG_CONFIG_HOME": self.work, "QUORATE_SERVER": ",".join(f"127.0.0.1:{port + node}" for node in range(3))}
-        self.client = builds["old"] / "quorate"
-        stack.callback(self.stop)
-        self.local(f"start --detach --base-port {port}", "old")
+        work = stack.enter_context(tempfile.TemporaryDirectory(prefix="mixed-versions-"))
+        super().__init__(builds["old"], Path(work), seconds=STEP_SECONDS)
+        self.builds = builds
+        self.names = {1: first, 2: first, 3: second, 4: second}
+        self.flags = [f"--timeout={TIMEOUT}s"]
+        stack.enter_context(self)
+        self.start()
         for node in (1, 2, 3):
             if self.names[node] == "new":
-                self.restart(node)
+                self.restart_with_its_build(node)
 
-    def stop(self):
-        with suppress(Failed):
-            self.local("stop", "old")
+    def node_program(self, node):
+        return self.builds[self.names[node]] / "quorate-node"
 
-    def run(self, line, **options):
-        return run(self.client, *line.split(), f"--timeout={TIMEOUT}s", **{"env": self.environment} | options)
-
-    def local(self, line, build):
-        program = {"QUORATE_NODE_BIN": str(self.builds[build] / "quorate-node")}
-        return self.run(f"local {line} --dir {self.work}/cluster", env=self.environment | program)
-
-    def restart(self, node):
-        self.local(f"restart {node}", self.names[node])
-        self.run("cluster health --watch --exit-when-healthy")
-        pid = json.loads(self.local("status --output json", "old"))["nodes"][node - 1]["pid"]
+    def restart_with_its_build(self, node):
+        self.restart(node, QUORATE_NODE_BIN=str(self.node_program(node)))
+        self.run("cluster", "health", "--watch", "--exit-when-healthy")
+        pid = self.pids()[node - 1]
         # Under emulation, the executable of the process is the emulator.
-        program = (self.builds[self.names[node]] / "quorate-node").resolve()
+        program = self.node_program(node).resolve()
         expect(f" {program}" in Path(f"/proc/{pid}/maps").read_text(), f"node {node} runs another build")
 
     def partitions(self, topic="load"):
-        return json.loads(self.run(f"topic describe {topic} --output json"))["partitions"]
+        return self.call(f"topic describe {topic}")["partitions"]
 
     def leaders(self):
         return Counter(partition["leader"] for partition in self.partitions())
 
     def is_led_by(self, *nodes):
-        return {*self.leaders(), json.loads(self.run("cluster info --output json"))["metadata_leader"]} <= set(nodes)
+        return {*self.leaders(), self.call("cluster info")["metadata_leader"]} <= set(nodes)
 
     def report(self, step):
         """Waits until every partition has accepted further records."""
         ends = [partition["high_watermark"] or 0 for partition in self.partitions()]
-        until("all partitions grow", lambda: all((of["high_watermark"] or 0) > ends[of["partition"]] for of in self.partitions()), TIMEOUT)
+
+        def all_have_grown():
+            return all((partition["high_watermark"] or 0) > ends[partition["partition"]] for partition in self.partitions())
+
+        wait_until("all partitions grow", all_have_grown, TIMEOUT)
         print(step, flush=True)
 
     def transfer(self, to):
         others = {1, 2, 3} - {to}
         for node in others:
-            self.run(f"node drain {node}")
-        until(f"node {to} leads all groups", lambda: self.is_led_by(to), TIMEOUT)
+            self.run("node", "drain", node)
+        wait_until(f"node {to} leads all groups", lambda: self.is_led_by(to), TIMEOUT)
         self.report(f"transferred all leadership to node {to} ({self.names[to]})")
         for node in others:
-            self.run(f"node undrain {node}")
+            self.run("node", "undrain", node)
 
 
 def feed(producer, done):
@@ -100,40 +95,39 @@ def operate(cluster):
     # Each survivor needs the vote of the other build. Only the longer log wins, so one round may not test both.
     for _ in range(5):
         cluster.transfer(to=1)
-        cluster.local("kill 1", "old")
-        until("the survivors lead", lambda: cluster.is_led_by(2, 3), TIMEOUT)
+        cluster.kill(1)
+        wait_until("the survivors lead", lambda: cluster.is_led_by(2, 3), TIMEOUT)
         winners += cluster.leaders()
         cluster.report(f"killed node 1: {winners[2]} elections won by the {names[2]} build, {winners[3]} by the {names[3]} one")
-        cluster.restart(1)
+        cluster.restart_with_its_build(1)
         if winners[2] and winners[3]:
             break
     expect(winners[2] > 0 and winners[3] > 0, "one build has won no election")
     # Without node 3, the new node receives all entries and snapshots from the other build.
-    cluster.run("node drain 3")
-    cluster.local("add", names[4])
-    cluster.run("node remove 1")
+    cluster.run("node", "drain", 3)
+    cluster.local("add", QUORATE_NODE_BIN=str(cluster.node_program(4)))
+    cluster.run("node", "remove", 1)
     placed = {replica["node"] for topic in ("load", "trimmed") for of in cluster.partitions(topic) for replica in of["replicas"]}
     expect(placed == {2, 3, 4}, f"the replicas are on nodes {placed}")
-    expect("installed a snapshot" in cluster.local("logs 4", "old"), "node 4 has received no snapshot")
+    expect("installed a snapshot" in cluster.local("logs", 4), "node 4 has received no snapshot")
     cluster.report(f"moved all replicas from node 1 ({names[1]}) to node 4 ({names[4]})")
 
 
 def check(builds, first, second):
     with ExitStack() as stack:
         cluster, done = Cluster(builds, first, second, stack), threading.Event()
-        cluster.run(f"topic create load --partitions {PARTITIONS}")
-        cluster.run("topic create trimmed --partitions 1")
-        cluster.run("produce trimmed", input="gone\n")
-        cluster.run("topic trim trimmed --partition 0 --before 1 --yes")
-        command = [cluster.client, "produce", "load", "--key-separator=:", f"--timeout={TIMEOUT}s"]
-        producer = subprocess.Popen(command, stdin=subprocess.PIPE, text=True, env=cluster.environment)
+        cluster.run("topic", "create", "load", "--partitions", PARTITIONS)
+        cluster.run("topic", "create", "trimmed", "--partitions", 1)
+        cluster.run("produce", "trimmed", input="gone\n")
+        cluster.run("topic", "trim", "trimmed", "--partition", 0, "--before", 1, "--yes")
+        producer = cluster.spawn("produce", "load", "--key-separator=:", stdin=subprocess.PIPE, text=True)
         fed = stack.enter_context(ThreadPoolExecutor()).submit(feed, producer, done)
         stack.callback(producer.kill)
         operate(cluster)
         done.set()
         count = fed.result(TIMEOUT)
         expect(producer.wait(TIMEOUT) == 0, "the producer has failed")
-        logs = [list(map(int, cluster.run(rf"consume load --partition {at} --format %v\n").split())) for at in range(PARTITIONS)]
+        logs = [list(map(int, cluster.run("consume", "load", "--partition", at, "--format", r"%v\n").split())) for at in range(PARTITIONS)]
         expect(all(log == sorted(log) for log in logs), "records are out of order")
         expect(sorted(sum(logs, [])) == list(range(count)), "records are lost or duplicated")
         print(f"all {count} records are there, once and in order")
@@ -143,8 +137,7 @@ def main():
     if len(sys.argv) != 3 or not all(Path(build, "quorate-node").is_file() for build in sys.argv[1:]):
         sys.exit(__doc__)
     builds = {"old": Path(sys.argv[1]).resolve(), "new": Path(sys.argv[2]).resolve()}
-    # An exception stops the nodes.
-    signal.signal(signal.SIGTERM, lambda code, _: sys.exit(128 + code))
+    exit_on_signals()
     try:
         check(builds, "old", "new")
         check(builds, "new", "old")

@@ -9,7 +9,9 @@ from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
 
-from archive_tools import HOST, expect, free_ports, run, until
+from harness.checks import expect, wait_until
+from harness.ports import HOST, free_ports
+from harness.processes import output_of
 
 MANUAL = (Path(__file__).resolve().parents[3] / "docs/operations/backup.md").read_text()
 PASSWORD = "only for tests"
@@ -28,7 +30,7 @@ def cluster(command, work, environment):
     base, environment = free_ports(), environment | {"HOME": str(work), "XDG_CONFIG_HOME": str(work)}
 
     def quorate(line, text=""):
-        return run("quorate", *line.split(), env=environment, input=text)
+        return output_of("quorate", *line.split(), env=environment, input=text)
 
     secret, socket = work / "secret", f"--server unix:{work}/0/admin.sock"
     secret.touch(0o600)
@@ -42,7 +44,7 @@ def cluster(command, work, environment):
             words = shlex.split(command.replace("…", flags), comments=True)
             nodes.callback(nodes.enter_context(subprocess.Popen(words, env=environment, stdout=log, stderr=log)).kill)
         health = ["quorate", *socket.split(), "cluster", "health"]
-        until("the cluster is healthy", lambda: subprocess.run(health, env=environment, capture_output=True).returncode == 0, 120)
+        wait_until("the cluster is healthy", lambda: subprocess.run(health, env=environment, capture_output=True).returncode == 0, 120)
         if "--restore-from" not in command:
             quorate(f"{socket} user create anna --admin --password-stdin", PASSWORD)
         (work / "ca.pem").write_text(quorate(f"{socket} tls ca"))
@@ -62,7 +64,7 @@ def restore_clusters(programs, store, work):
             points.append(json.loads(quorate("archive now --output json"))["point"])
     time = datetime.fromtimestamp(points[1]["time_ms"] / 1e3, UTC).isoformat(timespec="milliseconds")
     dry_run, *commands = (f"quorate-node --config {config} {flags}" for flags in re.findall(r"(?m)^\$ quorate-node (.*)", MANUAL))
-    expect("topic orders, end offsets: 3" in run(*shlex.split(dry_run), env=environment), "the dry run has another result")
+    expect("topic orders, end offsets: 3" in output_of(*shlex.split(dry_run), env=environment), "the dry run has another result")
     for command, values in zip(commands, ("abc", "ab", "a"), strict=True):
         with cluster(re.sub(r"@\S+", f"@{time}", command.replace("HASH", points[0]["hash"])), work / values, environment) as quorate:
             expect(quorate("consume orders").split() == list(values), f"{command} has restored other records")

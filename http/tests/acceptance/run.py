@@ -14,28 +14,29 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 import traceback
 import zlib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from cluster import BASE_PORT, NDJSON, memory_mib, receive_until, started
+sys.path.append(str(Path(__file__).resolve().parents[3] / "scripts"))
+
+from harness import packages
+from harness.checks import wait_until
+from harness.http_cluster import BASE_PORT, NDJSON, receive_until, started
+from harness.usage import memory_mib
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
 
 
 def curl(cluster, path, *options, node=1):
-    command = ["curl", "-sS", *options, f"localhost:{cluster.port(node)}{path}"]
+    command = ["curl", "-sS", *options, f"localhost:{cluster.http_port(node)}{path}"]
     return subprocess.run(command, capture_output=True, timeout=180).stdout
 
 
 def until(is_true, what):
-    deadline = time.monotonic() + 90
-    while not is_true():
-        assert time.monotonic() < deadline, f"waited in vain for {what}"
-        time.sleep(0.05)
+    wait_until(what, is_true, 90, poll_seconds=0.05)
 
 
 def post_once(cluster, key, value, node=1):
@@ -47,7 +48,7 @@ def five_lines(cluster):
     path, readme = "/v1/topics/orders/records", ROOT / "README.md"
     expected = ["hello", *readme.read_text().splitlines(), "paid"]
     answers = [curl(cluster, "/v1/topics/orders", "-X", "PUT"), curl(cluster, path, "-d", "hello")]
-    with subprocess.Popen(["curl", "-sN", "-m", "60", f"localhost:{cluster.port()}{path}?follow"], stdout=subprocess.PIPE) as window:
+    with subprocess.Popen(["curl", "-sN", "-m", "60", f"localhost:{cluster.http_port()}{path}?follow"], stdout=subprocess.PIPE) as window:
         lines = [window.stdout.readline()]
         answers += [curl(cluster, f"{path}?split=lines", "--data-binary", f"@{readme}"), post_once(cluster, "invoice-42", "paid")]
         lines += [window.stdout.readline() for _ in expected[1:]]
@@ -95,7 +96,7 @@ def conditions(cluster):
 
 
 def bytes_and_dumps(cluster):
-    path, copy, file = cluster.create("orders"), cluster.create("copy"), cluster.directory / "file"
+    path, copy, file = cluster.create("orders"), cluster.create("copy"), cluster.work / "file"
     file.write_bytes(os.urandom(100_000))
     curl(cluster, f"{path}?key=%ff", "--data-binary", f"@{file}")
     assert curl(cluster, "/v1/topics/orders/partitions/0/records/0", node=2) == file.read_bytes()
@@ -107,8 +108,8 @@ def bytes_and_dumps(cluster):
 
 
 def event_source(cluster):
-    path, output = cluster.create("orders", partitions=3), cluster.directory / "events"
-    ports = map(str, [BASE_PORT + 300, *map(cluster.port, (1, 2, 3))])
+    path, output = cluster.create("orders", partitions=3), cluster.work / "events"
+    ports = map(str, [BASE_PORT + 300, *map(cluster.http_port, (1, 2, 3))])
     with output.open("w") as file:
         command = ["node", "--no-warnings", "--experimental-eventsource", HERE / "follow.js", f"{path}?from=last", *ports]
         follower = subprocess.Popen(command, stdout=file)
@@ -203,14 +204,14 @@ def errors(cluster):
     expect(412, "send the new end", cluster.ask("POST", path, "x", {"If-Match": '"0"'}))
     expect(413, "split it", cluster.ask("POST", path, bytes(2 << 20)))
     expect(422, "another key", cluster.ask("POST", path, "other", {"Idempotency-Key": "a"}))
-    with socket.create_connection(("127.0.0.1", cluster.port()), timeout=30) as stalled:
+    with socket.create_connection(("127.0.0.1", cluster.http_port()), timeout=30) as stalled:
         stalled.sendall(f"POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 900000\r\n\r\n".encode() + bytes(800_000))
         assert receive_until(stalled, b"}").startswith(b"HTTP/1.1 408")
     cluster.local("restart", 1, QUORATE_LIMITS__HTTP_CONNECTIONS="4")
     with cluster.followers(path, 3):
         expect(429, "raise limits.http_connections", cluster.ask("GET", path))
     cluster.local("restart", "all", QUORATE_LOG__RESERVE_BYTES="1TiB")
-    if shutil.disk_usage(cluster.directory).free < 1 << 40:
+    if shutil.disk_usage(cluster.work).free < 1 << 40:
         expect(507, "free disk space", cluster.ask("POST", path, "x"))
     else:
         print("skipped: HTTP status 507 (the disk has more free space than a node can reserve)")
@@ -234,20 +235,16 @@ def errors(cluster):
 
 
 def openapi(cluster):
-    clients = ROOT / "node/tests/clients"
-    sys.path.append(str(clients))
-    import packages
-
     assert cluster.ok("GET", "/v1/openapi.json").body == (ROOT / "docs/openapi.json").read_bytes()
-    command, found = packages.prepare(clients / "http-api", cluster.programs.parent / "kafka-clients")
-    environment = {**os.environ, **found, "HTTP": f"127.0.0.1:{cluster.port()}"}
-    done = subprocess.run(command, cwd=cluster.directory, env=environment, capture_output=True, text=True, timeout=900)
+    command, found = packages.prepare(packages.CLIENTS / "http-api", cluster.programs.parent / "kafka-clients")
+    environment = {**os.environ, **found, "HTTP": f"127.0.0.1:{cluster.http_port()}"}
+    done = subprocess.run(command, cwd=cluster.work, env=environment, capture_output=True, text=True, timeout=900)
     assert done.returncode == 0, done.stdout + done.stderr
     return "; ".join(line.strip() for line in done.stdout.splitlines() if any(part in line for part in (": OK", "Selected:", " generated, ")))
 
 
 def too_large(cluster):
-    path, large, bomb = cluster.create("orders"), cluster.directory / "large", cluster.directory / "bomb"
+    path, large, bomb = cluster.create("orders"), cluster.work / "large", cluster.work / "bomb"
     with large.open("wb") as file:
         file.truncate(1 << 30)
     # After a full flush a block stands for itself, so it can be repeated: 10 MB for 10 GiB. No reader gets as far as the checksum.
@@ -277,12 +274,12 @@ def in_parts(cluster):
         ("dump", "", NDJSON, short, [json.dumps({"key": "k", "value": value}) for value in short]),
         ("long", "?split=lines&key=$a'b", {}, long, long),
     ]:
-        file = cluster.directory / "FILE"
+        file = cluster.work / "FILE"
         file.write_text("\n".join(lines) + "\n")
         answer = cluster.ask("POST", cluster.create(topic) + query, file.read_bytes(), headers)
         assert answer.status == 413, answer
         command = json.loads(answer.body)["detail"].split(" and run ")[1]
-        subprocess.run(command, shell=True, cwd=cluster.directory, check=True, capture_output=True, timeout=180)
+        subprocess.run(command, shell=True, cwd=cluster.work, check=True, capture_output=True, timeout=180)
         assert cluster.values(topic) == values, topic
     return "a dump of 100,001 records and 25 MB of lines arrived complete"
 

@@ -5,9 +5,14 @@ import json
 import os
 import shutil
 import subprocess
-import time
+import sys
 import urllib.error
 import urllib.request
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[3] / "scripts"))
+
+from harness.checks import wait_until
 
 # The tests use ports from here to 210 above.
 BASE_PORT = int(os.environ.get("BASE_PORT", "22101"))
@@ -22,12 +27,7 @@ HEIGHT_MAX = 2400
 
 def until(condition, what, seconds=30):
     """Waits until `condition` returns something true, and returns that. `what` describes a failure; it may be a function."""
-    deadline = time.monotonic() + seconds
-    while not (found := condition()):
-        if time.monotonic() > deadline:
-            raise AssertionError(f"not within {seconds} s: {what() if callable(what) else what}")
-        time.sleep(0.1)
-    return found
+    return wait_until(what, condition, seconds)
 
 
 class Browser:

@@ -1,8 +1,6 @@
 """Three real nodes in a temporary directory, and the base of the tests that use them."""
 
 import contextlib
-import json
-import os
 import subprocess
 import tempfile
 import unittest
@@ -10,49 +8,26 @@ import urllib.request
 from pathlib import Path
 
 from browser import BASE_PORT, Browser
+from harness.cluster import LocalCluster
 
 
-class Cluster:
-    def __init__(self, programs, is_secure=False):
-        self.program, self.is_secure = str(Path(programs, "quorate")), is_secure
-
-    def __enter__(self):
-        with contextlib.ExitStack() as stack:
-            home = stack.enter_context(tempfile.TemporaryDirectory(prefix="quorate-console-"))
-            self.directory = Path(home, "cluster")
-            # The contexts and logins of whoever runs the tests are neither used nor changed.
-            self.environment = {"PATH": os.environ["PATH"], "HOME": home, "USER": "owner"}
-            if not self.is_secure:
-                self.environment["QUORATE_SERVER"] = ",".join(f"127.0.0.1:{BASE_PORT + node}" for node in range(3))
-            stack.callback(self.local, "stop")
-            self.local("start", "--detach", "--base-port", BASE_PORT, *["--secure"] * self.is_secure)
-            self.nodes = dict(enumerate(json.loads((self.directory / "cluster.json").read_text())["nodes"], 1))
-            self.stack = stack.pop_all()
-        return self
-
-    def __exit__(self, *_):
-        self.stack.close()
-
-    def run(self, *arguments, text=""):
-        command = [self.program, "--timeout", "60s", *map(str, arguments)]
-        ran = subprocess.run(command, input=text, text=True, capture_output=True, env=self.environment, timeout=300, check=False)
-        assert ran.returncode == 0, f"{arguments}: {ran.stderr}"
-        return ran.stdout
-
-    def local(self, command, *arguments):
-        self.run("local", command, "--dir", self.directory, *arguments)
+class Cluster(LocalCluster):
+    def __init__(self, programs, work, is_secure):
+        super().__init__(Path(programs).resolve(), Path(work), BASE_PORT, seconds=300)
+        self.is_secure = is_secure
+        self.flags = ["--timeout", "60s"]
+        self.environment["USER"] = "owner"
 
     def create(self, topic, partitions=1, replicas=3):
         self.run("topic", "create", topic, "--partitions", partitions, "--replication-factor", replicas)
 
     def produce(self, topic, lines, *options):
-        self.run("produce", topic, "--key-separator", "|", *options, text="\n".join(lines))
+        self.run("produce", topic, "--key-separator", "|", *options, input="\n".join(lines))
 
     @contextlib.contextmanager
     def member(self, topic, group):
         """A consumer that reads until the block ends."""
-        command = [self.program, "consume", topic, "--group", group, "--follow"]
-        with subprocess.Popen(command, env=self.environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as consumer:
+        with self.spawn("consume", topic, "--group", group, "--follow", stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as consumer:
             try:
                 yield
             finally:
@@ -79,7 +54,11 @@ class Case(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Cluster(cls.programs, cls.is_secure))
+        work = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="quorate-console-"))
+        cls.cluster = Cluster(cls.programs, work, cls.is_secure)
+        cls.addClassCleanup(cls.cluster.local, "stop")
+        cls.cluster.start(is_secure=cls.is_secure)
+        cls.cluster.nodes = cls.cluster.saved_nodes()
         cls.browser = cls.enterClassContext(Browser(cls.javascript))
 
     def setUp(self):

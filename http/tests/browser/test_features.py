@@ -39,7 +39,7 @@ class Features(Case):
     def test_the_pages_show_their_features_and_fit_a_phone(self):
         cluster = self.cluster
         cluster.create("ledger")
-        command = [cluster.program, "produce", "ledger", "--atomic", "--transactional-id", "import", "--transaction-timeout", "10m"]
+        command = [cluster.quorate, "produce", "ledger", "--atomic", "--transactional-id", "import", "--transaction-timeout", "10m"]
         pages = {
             "/console/transactions": "ledger, partition 0, from offset 0",
             "/console/backup": "whole",

@@ -5,7 +5,7 @@ import socket
 import subprocess
 
 import judge
-from clusters import HOST
+from harness.ports import HOST
 from own import Own, eventually
 
 RECORD, TOPIC, USER = "MARKED-RECORD", "marked-topic", "marked-user"

@@ -13,10 +13,10 @@ import time
 
 import judge
 import tls
-from clusters import HOST
+from harness.ports import HOST
+from harness.wire import SASL_AUTHENTICATE, SASL_HANDSHAKE, Wire, string
 from logins import MECHANISMS
 from own import Load, Own, eventually, need
-from wire import SASL_AUTHENTICATE, SASL_HANDSHAKE, Wire, string
 
 
 def curl(cluster, status, path, *options, scheme="https", node=0):

@@ -9,9 +9,8 @@ from pathlib import Path
 from typing import Any
 
 import judge
-import packages
-import processes
 from clusters import Quorate
+from harness import packages, processes
 from own import Own
 
 TOOL_SECONDS = 120

@@ -7,11 +7,11 @@ import json
 import os
 
 import judge
-import packages
 import postgres
-import processes
 import topics
-from clusters import HOST, Quorate, free_ports
+from clusters import Quorate
+from harness import packages, processes
+from harness.ports import HOST, free_ports
 from own import eventually
 
 STEP_SECONDS = 180
@@ -203,9 +203,9 @@ def debezium_config(name, port, replicas):
 
 @contextlib.contextmanager
 def down(cluster, node):
-    cluster.run("local", "kill", node, "--dir", cluster.directory)
+    cluster.kill(node)
     try:
         yield
     finally:
-        cluster.run("local", "restart", node, "--dir", cluster.directory)
-    cluster.run("cluster", "health", "--watch", "--exit-when-healthy", "--timeout", "60s")
+        cluster.restart(node)
+    cluster.until_healthy()

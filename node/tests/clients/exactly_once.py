@@ -10,11 +10,10 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import judge
-import packages
-import processes
 import topics
 from commands import JAVA
 from connect import down
+from harness import packages, processes
 from own import eventually
 from transactions import nodes
 

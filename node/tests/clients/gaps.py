@@ -10,7 +10,7 @@ import struct
 
 import judge
 import topics
-from wire import FETCH, Wire, string
+from harness.wire import FETCH, Wire, string
 
 # In the order of their numbers in a batch's attributes.
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]

@@ -4,9 +4,8 @@ import os
 import re
 
 import judge
-import packages
-import processes
 from clusters import Quorate
+from harness import packages, processes
 
 SECONDS = 900
 

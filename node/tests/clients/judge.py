@@ -21,11 +21,9 @@ import re
 from collections import Counter
 from itertools import product, zip_longest
 
+from harness.checks import Failed, expect
+
 RECORD_FORMAT = r"%p %o %k %h %v\n"
-
-
-class Failed(Exception):
-    """The first thing that is not as it should be."""
 
 
 class NotRun(Exception):
@@ -120,11 +118,6 @@ def by_offset(records):
 def compare(left_name, left, right_name, right):
     for one, other in zip_longest(left, right, fillvalue="nothing"):
         expect(one == other, f"{left_name}: {shortened(one)}, {right_name}: {shortened(other)}")
-
-
-def expect(is_so, otherwise):
-    if not is_so:
-        raise Failed(otherwise)
 
 
 def shortened(text):

@@ -10,11 +10,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import gaps
 import judge
-import packages
-import processes
 import suites
 import transactions
-from clusters import HOST, Quorate
+from clusters import Quorate
+from harness import packages, processes
+from harness.ports import HOST
 from own import Own
 
 import scripts

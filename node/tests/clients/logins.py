@@ -4,9 +4,8 @@ import json
 import os
 
 import judge
-import packages
-import processes
 from clusters import Quorate
+from harness import packages, processes
 
 MECHANISMS = ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"]
 SECONDS = 30

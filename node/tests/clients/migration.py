@@ -6,15 +6,14 @@ import shlex
 from pathlib import Path
 
 import judge
-import packages
-import processes
 import topics
-from clusters import HOST, free_ports
 from commands import GROUPS, JAVA
 from connect import down
 from differential import MANUAL
 from differential.broker import TIME_MS, Broker, add_partition, batch, produce
 from differential.messages import specifications
+from harness import packages, processes
+from harness.ports import HOST, free_ports
 from own import Own, eventually, need
 from single_kafka import SingleKafka
 

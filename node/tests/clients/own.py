@@ -1,16 +1,15 @@
 """A cluster for one test alone, with a home directory of its own for the saved logins, and a load for it."""
 
-import json
 import os
 import shutil
 import subprocess
 import threading
 import time
-from pathlib import Path
 
 import judge
-import packages
 from clusters import Quorate
+from harness import packages
+from harness.checks import wait_until
 
 
 def need(*programs):
@@ -20,10 +19,7 @@ def need(*programs):
 
 
 def eventually(what, holds, seconds=30):
-    until = time.monotonic() + seconds
-    while not holds():
-        judge.expect(time.monotonic() < until, f"not within {seconds} s: {what}")
-        time.sleep(0.2)
+    wait_until(what, holds, seconds, poll_seconds=0.2)
 
 
 class Own(Quorate):
@@ -33,27 +29,11 @@ class Own(Quorate):
         if not isinstance(other, Quorate):
             raise judge.OnlyQuorate("clusters that `quorate` closes")
         work.mkdir()
-        super().__init__(Path(other.quorate).parent, work)
-        self.work = work
-        self.environment |= {"XDG_CONFIG_HOME": str(work), "USER": "anna"}
-        for variable in ("QUORATE_CONTEXT", "QUORATE_TOKEN"):
-            self.environment.pop(variable, None)
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.stop()
-
-    def local(self, *arguments):
-        return self.run("local", *arguments, "--dir", self.directory)
-
-    def json(self, *arguments):
-        return json.loads(self.run(*arguments, "--output", "json"))
+        super().__init__(other.programs, work)
+        self.environment["USER"] = "anna"
 
     def start_closed(self):
-        del self.environment["QUORATE_SERVER"]
-        self.local("start", "--secure", "--detach", "--base-port", str(self.ports[0]))
+        self.start(is_secure=True)
         self.save("ca.pem", self.run("tls", "ca"))
 
     def log_in(self):
@@ -63,9 +43,6 @@ class Own(Quorate):
         ca = self.save("ca.pem", self.run("tls", "ca"))
         del self.environment["QUORATE_SERVER"]
         self.run("context", "add", "own", self.servers, "--login", "anna", "--ca", ca, "--secret-command", f"cat {secret}")
-
-    def until_healthy(self):
-        self.run("cluster", "health", "--watch", "--exit-when-healthy", "--timeout", "60s")
 
     def save(self, name, text):
         """The path of a file that only its owner can read. Secrets go there, since everybody sees arguments."""
@@ -82,8 +59,7 @@ class Own(Quorate):
         return paths
 
     def produce(self, topic, text):
-        done = subprocess.run([self.quorate, "produce", topic], env=self.environment, input=text, capture_output=True, text=True, timeout=60)
-        judge.expect(done.returncode == 0, done.stderr.strip())
+        self.run("produce", topic, input=text, seconds=60)
 
 
 class Load:

@@ -6,9 +6,10 @@ import re
 import shutil
 
 import judge
-import packages
 import scripts
-from clusters import Quorate, free_ports
+from clusters import Quorate
+from harness import packages
+from harness.ports import free_ports
 
 
 def test_connect(folder, cluster, kept, work):

@@ -8,8 +8,8 @@ import tempfile
 from pathlib import Path
 
 import judge
-import packages
-from clusters import HOST, free_ports
+from harness import packages
+from harness.ports import HOST, free_ports
 
 COMMAND_SECONDS = 90
 

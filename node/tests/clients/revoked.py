@@ -4,8 +4,8 @@ import struct
 import time
 
 import judge
+from harness.wire import FETCH, Wire, string
 from own import Own, eventually, need
-from wire import FETCH, Wire, string
 
 
 def test_certificate(folder, other, kept, work):
@@ -34,7 +34,7 @@ def test_fetch(folder, other, kept, work):
         return FETCH, 4, limits + string("orders") + struct.pack(">iiqi", 1, 0, offset, 1 << 20)
 
     with Own(other, work / folder.name) as cluster:
-        cluster.local("start", "--nodes", "1", "--detach", "--base-port", str(cluster.ports[0]))
+        cluster.start("--nodes", 1)
         cluster.servers = cluster.environment["QUORATE_SERVER"] = cluster.servers.split(",")[0]
         cluster.log_in()
         cluster.run("topic", "create", "orders", "--partitions", "1", "--replication-factor", "1")

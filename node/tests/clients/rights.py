@@ -4,9 +4,9 @@ import json
 import os
 
 import judge
-import packages
 from clusters import Quorate
 from commands import Tools
+from harness import packages
 from logins import Kcat
 
 PASSWORD = "correct-horse"

@@ -7,8 +7,8 @@ import socket
 from pathlib import Path
 
 import judge
-import processes
-from clusters import HOST
+from harness import processes
+from harness.ports import HOST
 from own import Own, eventually, need
 
 GUIDE = Path(__file__).resolve().parents[3] / "docs/guides/audit.md"

@@ -39,11 +39,12 @@ http-api is about the other interface: schemathesis sends requests that its desc
 
 import os
 import shutil
-import signal
 import sys
 import tempfile
 from collections import Counter
 from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[3] / "scripts"))
 
 import capture
 import closed
@@ -56,7 +57,6 @@ import judge
 import kafka_go
 import logins
 import migration
-import packages
 import pipelines
 import revoked
 import rights
@@ -67,8 +67,9 @@ import suites
 import tls
 import transactions
 import upgrade
-from apache_kafka import ApacheKafka
-from clusters import Quorate, Running
+from clusters import Kafka, Quorate, Running
+from harness import packages
+from harness.processes import exit_on_signals
 from recorder import Recorder
 
 HERE = Path(__file__).resolve().parent
@@ -139,7 +140,7 @@ def test_all(names, cluster, kept, work):
 def choose(programs, kept, work):
     match os.environ.get("KAFKA"):
         case "apache":
-            return ApacheKafka(kept, work)
+            return Kafka(kept, work)
         case None | "":
             return Quorate(programs, work)
         case servers:
@@ -151,9 +152,7 @@ def main():
         sys.exit(f"usage: run.py BIN_DIR [CLIENT...]\nclients: {' '.join(TESTS)}")
     programs = Path(sys.argv[1]).resolve()
     kept = programs.parent / "kafka-clients"
-    # A signal ends the script by an exception, so that the cluster is stopped.
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, lambda number, _: sys.exit(128 + number))
+    exit_on_signals()
     work = Path(tempfile.mkdtemp(prefix="kafka-clients-"))
     cluster = choose(programs, kept, work)
     wrong = None

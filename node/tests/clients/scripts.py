@@ -5,9 +5,8 @@ import re
 
 import gaps
 import judge
-import packages
-import processes
 from clusters import Quorate
+from harness import packages, processes
 
 CLIENTS = ["kcat", "confluent-kafka", "kafka-python", "aiokafka", "kafkajs", "java", "franz-go", "sarama"]
 # kafkajs has no other codecs of its own.

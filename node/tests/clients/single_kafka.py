@@ -1,10 +1,8 @@
 """One broker of Apache Kafka, for tests that need it beside Quorate."""
 
-from pathlib import Path
-
-import packages
-from apache_kafka import ApacheKafka
-from clusters import HOST
+from harness import packages
+from harness.apache_kafka import ApacheKafka
+from harness.ports import HOST
 
 
 class SingleKafka(ApacheKafka):
@@ -14,7 +12,7 @@ class SingleKafka(ApacheKafka):
 
     def __init__(self, kept, work, settings=()):
         super().__init__(kept, work, settings)
-        self.classes = packages.classes(Path(__file__).parent / "apache-kafka", kept)
+        self.classes = packages.classes(packages.CLIENTS / "apache-kafka", kept)
         self.ports = self.ports[:1]
         self.servers = f"{HOST}:{self.ports[0]}"
 

@@ -12,10 +12,9 @@ import time
 from collections import Counter
 
 import judge
-import packages
-import processes
 import topics
 from clusters import Quorate
+from harness import packages, processes
 from own import eventually
 
 RUN_SECONDS = 180

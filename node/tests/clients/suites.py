@@ -13,9 +13,8 @@ import re
 import xml.etree.ElementTree as ElementTree
 
 import judge
-import packages
-import processes
 from clusters import Quorate
+from harness import packages, processes
 
 # What the suites take the cluster for.
 KAFKA_VERSION = "4.1.0"

@@ -8,9 +8,9 @@ import shutil
 import subprocess
 
 import judge
-import packages
 import scripts
 from clusters import Quorate
+from harness import packages
 
 PROGRAM_SECONDS = 20
 # Of another authority than the cluster's.

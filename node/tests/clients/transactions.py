@@ -17,11 +17,10 @@ import threading
 
 import commands
 import judge
-import packages
-import processes
 import topics
 from clusters import Quorate
 from connect import down
+from harness import packages, processes
 from own import eventually
 
 import scripts

@@ -93,7 +93,7 @@ class Comparison:
 def test(folder, cluster, kept, work):
     with Own(cluster, work / folder.name) as quorate, SingleKafka(kept, quorate.work, SETTINGS) as kafka:
         quorate.environment["QUORATE_KAFKA__CREATE_TOPICS"] = "false"
-        quorate.local("start", "--nodes", "1", "--detach", "--base-port", str(quorate.ports[0]))
+        quorate.start("--nodes", 1)
         comparison = Comparison([kafka.ports[0], quorate.ports[0]], kafka.classes)
         comparison.run()
     others = [f"{line} (versions {versions})" for line, versions in comparison.found.items() if not comparison.is_explained(line)]

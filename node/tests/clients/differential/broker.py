@@ -6,7 +6,7 @@ import struct
 import time
 
 import judge
-from wire import Wire
+from harness.wire import Wire
 
 from .messages import Message, varint
 
@@ -55,7 +55,7 @@ class Broker:
         self.reconnect()
 
     def reconnect(self):
-        self.wire.answers.close()
+        self.wire.responses.close()
         self.wire.socket.close()
         self.wire = Wire(self.port)
 

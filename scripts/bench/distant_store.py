@@ -9,7 +9,8 @@ import threading
 import time
 from contextlib import suppress
 
-from archive_tools import HOST, Seaweed, free_ports
+from harness.ports import HOST, free_ports
+from harness.seaweed import Seaweed
 
 LATENCY_SECONDS = 0.03
 REJECTED_ONCE_IN = 100
@@ -22,7 +23,7 @@ class DistantStore:
     """Delays each request. While `is_busy`, it answers some with SlowDown."""
 
     def __init__(self, store: Seaweed) -> None:
-        self.port, self.target, self.requests, self.is_busy = int(free_ports()), store.port, 0, True
+        self.port, self.target, self.requests, self.is_busy = free_ports(), store.port, 0, True
         self.url = f"http://{HOST}:{self.port}"
         self.settings, self.direct = (store.settings() | {"endpoint": url} for url in (self.url, store.url()))
         threading.Thread(target=self.accept, args=[socket.create_server((HOST, self.port), backlog=1024)], daemon=True).start()

@@ -3,7 +3,6 @@
 import asyncio
 import mmap
 import os
-import tempfile
 import threading
 import time
 from contextlib import ExitStack, suppress
@@ -11,17 +10,17 @@ from functools import partial
 from pathlib import Path
 from unittest.mock import patch
 
-from archive_tools import HOST, run
-
-# isort: split
-from apache_kafka import ApacheKafka
-from clusters import Quorate
+from harness.apache_kafka import ApacheKafka
+from harness.cluster import LocalCluster
+from harness.ports import HOST
+from harness.processes import output_of
+from harness.settings import bench_directory
 
 SOURCES = Path(__file__).resolve().with_name("sweep")
 DETOUR_HOST, ONE_WAY_SECONDS, DELAYED_READS_MAX = "127.0.0.2", 0.001, 64
 
 
-class KafkaWithTls(ApacheKafka):  # type: ignore[misc]
+class KafkaWithTls(ApacheKafka):
     def properties(self, number: int, port: int, directory: Path) -> list[str]:
         lines = super().properties(number, port, directory)
         return [line + f",SSL://{HOST}:{port + 200}" * line.startswith("listeners=") for line in lines]
@@ -31,23 +30,24 @@ class System:
     """Three servers, which stop when the stack is closed. `name` is `kafka` or a directory with Quorate's programs."""
 
     def __init__(self, name: str, kept: Path, stack: ExitStack, is_distant: bool) -> None:
-        self.work = work = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-sweep-", dir=os.environ.get("BENCH_DIR"))))
+        self.work = work = stack.enter_context(bench_directory())
         self.is_kafka, self.certificate, key, both = name == "kafka", work / "cert.pem", work / "key.pem", work / "both.pem"
         request = f"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=sweep -addext subjectAltName=IP:{HOST}"
-        run(*request.split(), "-addext", "basicConstraints=CA:FALSE", "-keyout", key, "-out", self.certificate)
+        output_of(*request.split(), "-addext", "basicConstraints=CA:FALSE", "-keyout", key, "-out", self.certificate)
         both.write_text(key.read_text() + self.certificate.read_text())
-        run("cc", "-O2", "-shared", "-fPIC", "-o", work / "cloud.so", SOURCES / "cloud.c")
+        output_of("cc", "-O2", "-shared", "-fPIC", "-o", work / "cloud.so", SOURCES / "cloud.c")
         with open(work / "control", "w+b") as control:
             control.truncate(16)
             self.control = memoryview(mmap.mmap(control.fileno(), 0)).cast("Q")
         variables = {"LD_PRELOAD": str(work / "cloud.so"), "SWEEP_CONTROL": str(work / "control")}
-        variables |= {"QUORATE_TLS__CERT": str(self.certificate), "QUORATE_TLS__KEY": str(key)}
         # With Kafka's own intervals, the disk would need space for six more minutes of records.
         settings = ["log.retention.check.interval.ms=10000", "log.segment.delete.delay.ms=1000"]
         settings += ["ssl.keystore.type=PEM", f"ssl.keystore.location={both}"]
         settings += ["listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT"]
         with patch.dict(os.environ, variables | ({"SWEEP_DETOUR": "1"} if is_distant else {})):
-            self.cluster = KafkaWithTls(kept, work, settings) if self.is_kafka else Quorate(Path(name).resolve(), work)
+            self.cluster = KafkaWithTls(kept, work, settings) if self.is_kafka else LocalCluster(Path(name).resolve(), work)
+            if isinstance(self.cluster, LocalCluster):
+                self.cluster.environment |= {"QUORATE_TLS__CERT": str(self.certificate), "QUORATE_TLS__KEY": str(key)}
             ports = [port + offset for port in self.cluster.ports for offset in (0, 100, 200)]
             if is_distant:
                 threading.Thread(target=asyncio.run, args=[delay(ports)], daemon=True).start()

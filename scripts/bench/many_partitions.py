@@ -1,41 +1,31 @@
 """Small keyed records over many partitions at a fixed rate, from a Kafka producer with default settings.
 
-    many_partitions.py SERVERS PID,PID,PID PARTITIONS RATE WARM_UP_SECONDS SECONDS
+    python3 -m bench.many_partitions SERVERS PID,PID,PID PARTITIONS RATE WARM_UP_SECONDS SECONDS
 
-It prints the latency and the servers' CPU time as JSON. `measure` installs confluent-kafka, and runs this file with it.
+It prints the latency and the servers' CPU time as JSON. `measure` installs confluent-kafka, and runs this module with it.
 """
 
 import json
 import os
-import subprocess
 import sys
 import time
 from functools import partial
 from pathlib import Path
 
-CLIENTS = Path(__file__).resolve().parents[1] / "node/tests/clients"
-sys.path.append(str(CLIENTS))
+from harness import packages
+from harness.checks import expect
+from harness.processes import output_of
+from harness.usage import cpu_seconds
 
-import judge  # noqa: E402
-import packages  # noqa: E402
-
-Missing = packages.Missing
+SCRIPTS = Path(__file__).resolve().parents[1]
 PARTITIONS, RATE, RECORD_BYTES, TIMEOUT_SECONDS = 100, 1000, 200, 180
 
 
-def cpu_seconds(pids: list[int]) -> float:
-    """Returns the CPU time of these processes in nanosecond resolution, including threads that have ended."""
-    # The encoding of clock_getcpuclockid(3) on Linux.
-    return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
-
-
 def measure(servers: str, pids: list[int], kept: Path, warm_up_seconds: float, seconds: float) -> dict[str, float]:
-    _, variables = packages.prepare(CLIENTS / "confluent-kafka", kept)
+    variables = packages.prepare(packages.CLIENTS / "confluent-kafka", kept).variables
     arguments = [servers, ",".join(map(str, pids)), PARTITIONS, RATE, warm_up_seconds, seconds]
-    command = [sys.executable, __file__, *map(str, arguments)]
-    done = subprocess.run(command, env=os.environ | variables, capture_output=True, text=True, timeout=4 * TIMEOUT_SECONDS)
-    judge.expect(done.returncode == 0, f"the producer has failed: {done.stderr.strip()}")
-    return dict(json.loads(done.stdout))
+    output = output_of(sys.executable, "-m", __name__, *arguments, cwd=SCRIPTS, env=os.environ | variables, seconds=4 * TIMEOUT_SECONDS)
+    return dict(json.loads(output))
 
 
 def main(servers: str, pids: list[int], partitions: int, rate: int, warm_up_seconds: float, seconds: float) -> None:
@@ -48,7 +38,7 @@ def main(servers: str, pids: list[int], partitions: int, rate: int, warm_up_seco
     producer = Producer(settings | {"enable.idempotence": True})
     for partition in range(partitions):
         producer.produce(topic, b"first", partition=partition)
-    judge.expect(producer.flush(TIMEOUT_SECONDS) == 0, "the first records were not acknowledged")
+    expect(producer.flush(TIMEOUT_SECONDS) == 0, "the first records were not acknowledged")
 
     def run(duration: float) -> list[float]:
         latencies: list[float] = []
@@ -64,7 +54,7 @@ def main(servers: str, pids: list[int], partitions: int, rate: int, warm_up_seco
                 producer.poll(max(wait, 0.001))
             producer.produce(topic, bytes(RECORD_BYTES), key=b"%d" % number, on_delivery=partial(delivered, due))
         producer.flush(TIMEOUT_SECONDS)
-        judge.expect(len(latencies) == count, f"only {len(latencies)} of {count} records were acknowledged")
+        expect(len(latencies) == count, f"only {len(latencies)} of {count} records were acknowledged")
         return sorted(latencies)
 
     run(warm_up_seconds)

@@ -1,4 +1,4 @@
-"""Fetches each client once, by its ordinary package manager, into a folder under the target directory."""
+"""Fetches each Kafka client once, with its own package manager, into the cache directory `kept`."""
 
 import hashlib
 import os
@@ -7,58 +7,67 @@ import shutil
 import sys
 import tempfile
 from pathlib import Path
+from typing import NamedTuple
 
-import processes
+from . import processes
 
+# The manifests of the client tests pin the versions, so that the benchmarks measure the clients that are tested.
+CLIENTS = Path(__file__).resolve().parents[2] / "node/tests/clients"
 IN_CI = os.environ.get("CI") == "true"
 # In CI, a registry that hangs must not hold up the other tests. An installation beside a build can take minutes.
 FETCH_SECONDS = 300 if IN_CI else 900
 
 
 class Missing(Exception):
-    """The client, or the program that fetches it, is not to be had."""
+    """A client, or the program that fetches it, is not available."""
 
 
-def prepare(folder, kept, script="client"):
-    """The command that runs the script in `folder`, and the variables it needs to find its client. Go has one program for all scripts."""
+class Script(NamedTuple):
+    command: list[str]
+    # The environment variables with which the script finds its client library.
+    variables: dict[str, str]
+
+
+def prepare(folder: Path, kept: Path, script: str = "client") -> Script:
+    """Fetches the client of `folder`, and returns one of its scripts. Go has one program for all scripts."""
     if (folder / "requirements.txt").exists():
         packages = fetch(folder / "requirements.txt", kept, [
             sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--root-user-action=ignore",
             "--target", "packages", "--requirement", "requirements.txt"])
-        return [sys.executable, str(folder / f"{script}.py")], {"PYTHONPATH": str(packages / "packages")}
+        return Script([sys.executable, str(folder / f"{script}.py")], {"PYTHONPATH": str(packages / "packages")})
     if (folder / "package.json").exists():
         packages = fetch(folder / "package.json", kept, ["npm", "install", "--loglevel=error", "--no-package-lock"])
-        return ["node", str(folder / f"{script}.js")], {"NODE_PATH": str(packages / "node_modules")}
+        return Script(["node", str(folder / f"{script}.js")], {"NODE_PATH": str(packages / "node_modules")})
     if (folder / "pom.xml").exists():
         found = classes(folder, kept)
         if (folder / f"{script}.sh").exists():
-            return ["bash", str(folder / f"{script}.sh")], {"CLASSES": found}
-        return ["java", "-cp", found, str(folder / f"{script.title()}.java")], {}
+            return Script(["bash", str(folder / f"{script}.sh")], {"CLASSES": found})
+        return Script(["java", "-cp", found, str(folder / f"{script.title()}.java")], {})
     if (folder / "go.mod").exists():
         program = kept / folder.name
         go(["build", "-o", str(program), "."], folder, kept)
-        return [str(program)], {}
+        return Script([str(program)], {})
     if not shutil.which(folder.name):
         raise Missing(f"{folder.name} is not installed: apt-get install {folder.name}")
-    return ["bash", str(folder / f"{script}.sh")], {}
+    return Script(["bash", str(folder / f"{script}.sh")], {})
 
 
-def go(arguments, folder, kept):
-    """Go compiles and downloads only what is new."""
+def go(arguments: list[str], folder: Path, kept: Path) -> None:
+    """Runs `go` with its caches in `kept`."""
     caches = {"GOMODCACHE": str(kept / "go" / "modules"), "GOCACHE": str(kept / "go" / "build"), "GOFLAGS": "-modcacherw"}
-    run(["go", *arguments], folder, caches)
+    _run(["go", *arguments], folder, caches)
 
 
-def classes(folder, kept):
-    """The class path with what the folder's pom.xml names."""
+def classes(folder: Path, kept: Path) -> str:
+    """Returns the class path with the dependencies in the folder's pom.xml."""
     packages = fetch(folder / "pom.xml", kept, [
         "mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", "-DoutputDirectory=packages"])
     return str(packages / "packages" / "*")
 
 
-def fetch(manifest, kept, command):
-    """Runs the command beside a copy of the manifest, unless that was done before."""
-    # Packages of Python fit one version of it.
+def fetch(manifest: Path, kept: Path, command: list[str]) -> Path:
+    """Runs the command beside a copy of the manifest, unless that was done before. Returns that directory."""
+    # Python packages are specific to the version of the interpreter.
     version = hashlib.sha256(manifest.read_bytes() + sys.version.encode()).hexdigest()[:8]
     packages = kept / f"{manifest.parent.name}-{version}"
     if not packages.exists():
@@ -66,12 +75,12 @@ def fetch(manifest, kept, command):
         shutil.rmtree(unfinished, ignore_errors=True)
         unfinished.mkdir(parents=True)
         shutil.copy(manifest, unfinished)
-        run(command, unfinished, {})
+        _run(command, unfinished, {})
         unfinished.rename(packages)
     return packages
 
 
-def run(command, directory, environment):
+def _run(command: list[str], directory: Path, environment: dict[str, str]) -> None:
     with tempfile.TemporaryFile("w+", errors="replace") as output:
         try:
             environment = {**os.environ, **environment}

@@ -1,24 +1,21 @@
 """Quorate and Apache Kafka behind one interface, for bench-compaction.py. Each topic has one partition and three replicas."""
 
 import contextlib
-import json
-import os
 import re
 import struct
-import subprocess
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import judge
-from apache_kafka import ApacheKafka
-from clusters import Quorate
-from wire import Wire, string
+from harness.apache_kafka import ApacheKafka
+from harness.checks import expect, wait_until
+from harness.cluster import LocalCluster
+from harness.processes import output_of
+from harness.wire import Wire, string
 
 STEP_SECONDS = 3600
-POLL_SECONDS = 0.1
 PRODUCE, CREATE_TOPICS, INCREMENTAL_ALTER_CONFIGS = 0, 19, 44
 DAY_MS = 86_400_000
 # A compacted topic in which no pass is due, and the change that makes one due for all records.
@@ -29,12 +26,9 @@ DUE = {"min.compaction.lag.ms": 0, "max.compaction.lag.ms": 1000}
 class System(ABC):
     """Three servers. Topics are configured with single requests, because a tool's JVM would compete with the pass that it starts."""
 
-    cluster: Any
+    cluster: LocalCluster | ApacheKafka
     # The directories with the logs.
     directories: list[Path]
-
-    @abstractmethod
-    def pids(self) -> list[int]: ...
 
     @abstractmethod
     def clean_to(self, topic: str) -> int:
@@ -55,25 +49,22 @@ class System(ABC):
     def call(self, api: int, version: int, body: bytes) -> bytes:
         wire = Wire(self.cluster.ports[0])
         with wire.socket:
-            return bytes(wire.call(api, version, body))
+            return wire.call(api, version, body)
 
     def create(self, topic: str, configs: dict[str, Any]) -> None:
         pairs = b"".join(string(name) + string(str(value)) for name, value in configs.items())
         body = struct.pack(">i", 1) + string(topic) + struct.pack(">ihii", 1, 3, 0, len(configs)) + pairs
         answer = self.call(CREATE_TOPICS, 2, body + struct.pack(">i?", 30_000, False))
-        judge.expect(answer[12:].startswith(string(topic) + bytes(2)), f"cannot create {topic}: {answer!r}")
+        expect(answer[12:].startswith(string(topic) + bytes(2)), f"cannot create {topic}: {answer!r}")
 
     def alter(self, topic: str, configs: dict[str, Any]) -> None:
         changes = b"".join(string(name) + b"\0" + string(str(value)) for name, value in configs.items())
         body = struct.pack(">ib", 1, 2) + string(topic) + struct.pack(">i", len(configs)) + changes + b"\0"
         answer = self.call(INCREMENTAL_ALTER_CONFIGS, 0, body)
-        judge.expect(answer[12:14] == bytes(2), f"cannot alter {topic}: {answer!r}")
+        expect(answer[12:14] == bytes(2), f"cannot alter {topic}: {answer!r}")
 
     def kcat(self, topic: str, *arguments: str, text: str = "") -> str:
-        command = ["kcat", "-b", self.cluster.servers, "-t", topic, *arguments]
-        done = subprocess.run(command, input=text, capture_output=True, text=True, timeout=STEP_SECONDS)
-        judge.expect(done.returncode == 0, f"kcat: {done.stderr.strip()[:500]}")
-        return done.stdout
+        return output_of("kcat", "-b", self.cluster.servers, "-t", topic, *arguments, input=text, seconds=STEP_SECONDS)
 
     def load(self, topic: str, file: Path) -> None:
         settings = ["enable.idempotence=true", "batch.size=262144", "queue.buffering.max.kbytes=65536"]
@@ -86,10 +77,7 @@ class System(ABC):
     def compact(self, topic: str, end: int) -> None:
         """Starts a pass, and returns when the records before `end` are compacted."""
         self.alter(topic, DUE)
-        deadline = time.monotonic() + STEP_SECONDS
-        while self.clean_to(topic) < end:
-            judge.expect(time.monotonic() < deadline, f"{topic} is not compacted after {STEP_SECONDS} s")
-            time.sleep(POLL_SECONDS)
+        wait_until(f"{topic} is compacted", lambda: self.clean_to(topic) >= end, STEP_SECONDS)
 
     def disk_bytes(self) -> int:
         """Returns the size of the logs' blocks, including preallocated ones."""
@@ -100,28 +88,18 @@ class System(ABC):
         return total
 
 
-def cpu_seconds(pids: list[int]) -> float:
-    fields = [Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split() for pid in pids]
-    return sum(int(of_one[11]) + int(of_one[12]) for of_one in fields) / os.sysconf("SC_CLK_TCK")
-
-
-def written_bytes(pids: list[int]) -> int:
-    return sum(int(re.findall(r"\nwrite_bytes: (\d+)", Path(f"/proc/{pid}/io").read_text())[0]) for pid in pids)
-
-
 class QuorateSystem(System):
+    cluster: LocalCluster
+
     def __init__(self, programs: Path, work: Path, map_bytes: int, is_paced: bool = False) -> None:
-        self.cluster = Quorate(programs, work)
-        self.directories = [Path(self.cluster.directory, f"node-{number}/data/replicas") for number in (1, 2, 3)]
+        self.cluster = LocalCluster(programs, work)
+        self.directories = [self.cluster.directory / f"node-{number}/data/replicas" for number in (1, 2, 3)]
         # Each of two passes has half of the memory, and uses three quarters of that for its map.
         settings = {"MEMORY": str(map_bytes * 8 // 3), "CHECK_INTERVAL": "100ms"} | ({} if is_paced else {"BYTES_PER_SECOND": "0"})
         self.cluster.environment |= {f"QUORATE_COMPACTION__{name}": value for name, value in settings.items()}
 
     def json(self, *arguments: str) -> Any:
-        return json.loads(self.cluster.run(*arguments, "--output", "json", seconds=STEP_SECONDS))
-
-    def pids(self) -> list[int]:
-        return [node["pid"] for node in self.json("local", "status", "--dir", self.cluster.directory)["nodes"]]
+        return self.cluster.json(*arguments, seconds=STEP_SECONDS)
 
     def clean_to(self, topic: str) -> int:
         return max((int(state["clean_to"]) for state in self.json("topic", "describe", topic).get("compaction", [])), default=0)
@@ -139,18 +117,17 @@ class QuorateSystem(System):
             while True:
                 time.sleep(max(0, scheduled - time.monotonic()))
                 answer = wire.call(PRODUCE, 3, request)
-                judge.expect(answer[8:].startswith(string(topic) + struct.pack(">iih", 1, 0, 0)), f"an append has failed: {answer!r}")
+                expect(answer[8:].startswith(string(topic) + struct.pack(">iih", 1, 0, 0)), f"an append has failed: {answer!r}")
                 yield time.monotonic() - scheduled
                 scheduled += 1 / rate
 
 
 class KafkaSystem(System):
+    cluster: ApacheKafka
+
     def __init__(self, kept: Path, work: Path, map_bytes: int) -> None:
         self.cluster = ApacheKafka(kept, work, [f"log.cleaner.dedupe.buffer.size={map_bytes}", "log.cleaner.backoff.ms=100"])
         self.directories = [self.cluster.directory / f"{number}/data" for number in range(3)]
-
-    def pids(self) -> list[int]:
-        return [broker.pid for broker in self.cluster.brokers]
 
     def clean_to(self, topic: str) -> int:
         """Each broker compacts its own replica."""

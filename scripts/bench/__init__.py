@@ -1,0 +1,1 @@
+"""The workloads and the simulated systems of the benchmarks. Their commands are scripts/bench-*."""
