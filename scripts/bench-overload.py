@@ -37,7 +37,7 @@ def measure(cluster: LocalCluster, rate: int) -> str:
     # At the same priority, the producers would leave the nodes an eighth of the CPU time.
     command = ["nice", cluster.quorate, "bench", "latency", *busy.split(), "--output", "json"]
     with ThreadPoolExecutor(PRODUCERS) as pool:
-        producers = [pool.submit(output_of, *command, env=cluster.environment) for _ in range(PRODUCERS)]
+        producers = [pool.submit(output_of, *command, name="a producer", env=cluster.environment) for _ in range(PRODUCERS)]
         beside = cluster.call(f"bench latency {quiet}")
     throughput = sum(json.loads(producer.result())["messages_per_s"] for producer in producers)
     return f"{rate:9} {throughput:14.0f} {beside['ack_ms']['p50']:12.1f} {beside['ack_ms']['p99']:12.1f}"

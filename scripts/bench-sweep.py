@@ -27,7 +27,8 @@ from typing import Any, NamedTuple
 
 from bench.sweep_systems import SOURCES, System
 from harness import packages
-from harness.checks import Failed
+from harness.checks import STEP_SECONDS, Failed
+from harness.cli import Cli
 from harness.packages import CLIENTS, Missing
 from harness.processes import exit_on_signals, output_of
 
@@ -97,9 +98,10 @@ class Sweep:
     def load(self, system: System, topic: str, case: Case, *phases: tuple[int, int]) -> list[Any]:
         """Runs phases of a rate and a duration, where 0 is full speed. Kafka gets librdkafka in place of the SDK."""
         if case.client == "sdk" and not system.is_kafka:
-            common = f"--server {system.servers()} --topic {topic} --producers {case.producers} --output json"
+            common = f"--server {system.servers()} --topic {topic} --producers {case.producers}"
             lines = [(f"latency --warm-up 0s --rate {rate}" if rate else "produce") + f" --seconds {seconds}" for rate, seconds in phases]
-            return [json.loads(output_of(self.quorate, "bench", *line.split(), *common.split())) for line in lines]
+            cli = Cli(self.quorate, system.work, STEP_SECONDS)
+            return [cli.call(f"bench {line} {common}") for line in lines]
         program = [*self.java, SOURCES / "Load.java"] if case.client == "java" else [sys.executable, SOURCES / "load.py"]
         command = [*program, system.servers(topic == "tls"), topic, str(case.producers), case.keys, *(f"{a}:{b}" for a, b in phases)]
         environment = self.environment | ({"CA": str(system.certificate)} if topic == "tls" else {})

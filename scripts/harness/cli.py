@@ -29,7 +29,8 @@ class Cli:
 
     def run(self, *arguments: object, input: str | None = None, seconds: float | None = None) -> str:
         """Returns the output of a command that must succeed."""
-        return output_of(*self.command(*arguments), input=input, seconds=seconds or self.seconds, env=self.environment)
+        name = f"quorate {arguments[0]}"
+        return output_of(*self.command(*arguments), name=name, input=input, seconds=seconds or self.seconds, env=self.environment)
 
     def json(self, *arguments: object, input: str | None = None, seconds: float | None = None) -> Any:
         return json.loads(self.run(*arguments, "--output", "json", input=input, seconds=seconds))

@@ -46,7 +46,7 @@ class LocalCluster(Cli):
     def local(self, *arguments: object, **variables: str) -> str:
         """Runs a subcommand of `quorate local`. The variables apply only to it, and to the nodes that it starts."""
         command = [self.programs / "quorate", "local", *arguments, "--dir", self.directory, *self.flags]
-        return output_of(*command, seconds=self.seconds, env=self.environment | variables)
+        return output_of(*command, name=f"quorate local {arguments[0]}", seconds=self.seconds, env=self.environment | variables)
 
     def start(self, *flags: object, is_secure: bool = False) -> None:
         """Starts the nodes with further flags of `quorate local start`. A secure cluster has TLS, and requires authentication."""

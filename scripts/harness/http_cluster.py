@@ -94,13 +94,10 @@ class HttpCluster(LocalCluster):
 def started(programs: str, nodes: int = NODE_COUNT) -> Iterator[HttpCluster]:
     """Runs a cluster in a temporary directory. It is a failure if the nodes do not stop."""
     exit_on_signals()
-    with tempfile.TemporaryDirectory(prefix="quorate-http-") as work:
-        cluster = HttpCluster(programs, work)
+    with tempfile.TemporaryDirectory(prefix="quorate-http-") as work, HttpCluster(programs, work) as cluster:
         cluster.start("--nodes", nodes)
-        try:
-            yield cluster
-        finally:
-            cluster.local("stop")
+        yield cluster
+        cluster.local("stop")
 
 
 def receive_until(connection: socket.socket, end: bytes) -> bytes:

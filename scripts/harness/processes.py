@@ -12,11 +12,11 @@ from typing import Any
 from .checks import STEP_SECONDS, Failed, expect
 
 
-def output_of(*command: object, seconds: float = STEP_SECONDS, **options: Any) -> str:
-    """Returns the standard output of a command that must succeed. `options` are those of `subprocess.run`."""
+def output_of(*command: object, seconds: float = STEP_SECONDS, name: str | None = None, **options: Any) -> str:
+    """Returns the standard output of a command that must succeed. Failures mention `name`. `options` are those of `subprocess.run`."""
     words = [str(word) for word in command]
     # Not the whole command, because later arguments can be secrets.
-    name = " ".join([Path(words[0]).name, *words[1:2]])
+    name = name or " ".join([Path(words[0]).name, *words[1:2]])
     try:
         done = subprocess.run(words, capture_output=True, text=True, timeout=seconds, **options)
     except subprocess.TimeoutExpired:

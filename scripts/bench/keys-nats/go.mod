@@ -1,4 +1,4 @@
-module quorate/bench-keys-nats
+module quorate/keys-nats
 
 go 1.26.0
 

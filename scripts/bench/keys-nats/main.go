@@ -1,7 +1,7 @@
 // The NATS server and its conditional writers, for bench-keys.py.
 //
-//	bench-keys-nats serve CONFIG
-//	bench-keys-nats write URLS WRITERS SECONDS
+//	keys-nats serve CONFIG
+//	keys-nats write URLS WRITERS SECONDS
 package main
 
 import (
