@@ -149,7 +149,7 @@ chaos: chaos-tests
 	"$(CHAOS)" flood --clients 10 --partitions 100 --seconds 5
 
 lint-scripts:
-	@scripts/lint.sh "$(TARGET)"
+	@scripts/build/lint.sh "$(TARGET)"
 
 # The first run of clippy covers the code without features, and the second the features and the tests.
 verify: librdkafka-path lint-scripts

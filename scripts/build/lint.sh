@@ -2,17 +2,17 @@
 # Checks the scripts of the repository: shell with shellcheck, Go with gofmt and go vet, Python with ruff, and Python that is not a
 # test with mypy.
 #
-#   scripts/lint.sh TARGET_DIR
+#   scripts/build/lint.sh TARGET_DIR
 #
 # The files in lint-exempt.txt predate these checks. Do not add to that list.
 set -euo pipefail
 tools=$(mkdir -p "$1" && cd "$1" && pwd)/lint
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 requirements=(ruff==0.17.8 mypy==2.5.0)
 
 shell=() go=() python=() typed=()
 while IFS= read -r -d '' file; do
-    if [ ! -f "$file" ] || grep -qxF -- "$file" scripts/lint-exempt.txt; then continue; fi
+    if [ ! -f "$file" ] || grep -qxF -- "$file" scripts/build/lint-exempt.txt; then continue; fi
     first_line=
     case ${file##*/} in *.*) ;; *) IFS= read -r first_line <"$file" || true ;; esac
     if [[ $file == *.sh || $file == *.bash || $first_line =~ ^#!.*[/\ ](ba|da)?sh($|\ ) ]]; then
