@@ -241,11 +241,10 @@ impl Injector<'_> {
     /// Removes a node. It counts as removed only when the metadata group says so, not when some node has heard of it.
     async fn remove(&mut self, node: u64, departure: Departure) -> Result<(), String> {
         let admin = self.admin.clone();
+        // A request whose outcome is unknown may take effect, too.
+        self.leaving.insert(node);
         match self.meanwhile(admin.remove_node(NodeId(node), Some(departure))).await {
-            Ok(()) => {
-                self.leaving.insert(node);
-                Err(format!("node {node} is leaving"))
-            }
+            Ok(()) => Err(format!("node {node} is leaving")),
             Err(error) if matches!(error.code(), Some(ErrorCode::NodeRemoved | ErrorCode::UnknownNode)) => {
                 self.members.remove(&node);
                 self.leaving.remove(&node);
