@@ -233,8 +233,8 @@ impl Location {
 
 /// The objects of one cluster. Cloning is cheap.
 ///
-/// Invariants: an object never changes, and holds only committed entries. A point is written after everything that it
-/// names. A missing or damaged object is an error, and is never skipped.
+/// Invariants: a chunk, a pack or a point never changes, and only committed entries are uploaded. A point is written
+/// after everything that it names. A missing or damaged object is an error, and is never skipped.
 #[derive(Clone, Debug)]
 pub struct Archive {
     pub(crate) location: Arc<Location>,

@@ -1,4 +1,7 @@
 //! The deletion of objects that no kept point needs. No rule depends on the age of an object.
+//!
+//! A *point* is the state of the cluster at one time, with a *track* of archived entries for each partition. The
+//! *horizon* is the oldest point that is kept. `docs/internals/archive.md` describes these objects.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -60,6 +63,7 @@ impl Archive {
         let mut deleted = 0;
         for (directory, kept_from) in [(SUMMARIES, round), (POINTS, first_round), (PACKS, first_round)] {
             let names = self.list_rounds(directory, 0..=kept_from.saturating_sub(1)).await?;
+            // A pack is named by its round, its node and its number.
             let is_ours = |text: &str| PointName::parse(text).is_some() || numbers_of::<3>(text).is_some();
             deleted += self.delete_of(directory, names, is_ours).await?;
         }
@@ -68,7 +72,7 @@ impl Archive {
             self.list(CHUNKS, "").await?.iter().filter_map(|name| numbers_of(name)).collect::<Vec<_>>()
         {
             let partition = PartitionId { topic: TopicId(topic), index: index as u32 };
-            // A chain with origins is complete here only later.
+            // A restored partition reads chunks of its origins until it has copied them, so its chain is incomplete.
             let track = horizon
                 .contents
                 .tracks
@@ -94,6 +98,7 @@ impl Archive {
             let places = [Arc::new(Place { archive: self.clone(), partition })];
             // Older builds cannot restore a tiered partition without the trimmed beginning of its first segment.
             let mut chunks = follow(&places, last.name, None, |name| track.needs_nothing_before(name)).await?;
+            // If that beginning is damaged or gone, keep the chunks that this build needs.
             if chunks.damage.is_some() {
                 chunks = follow(&places, last.name, None, track.first_needed()).await?;
             }

@@ -14,8 +14,8 @@ pub trait WallClock: Debug + Send + Sync + 'static {
     /// Milliseconds since 1970 UTC.
     fn now_ms(&self) -> i64;
 
-    /// The time by which old records are deleted, or `None` while nothing may be deleted by age. A clock that is not
-    /// compared with others trusts itself.
+    /// The time by which old records are deleted, or `None` while nothing may be deleted by age. A node's clock
+    /// derives it from the clocks of the other nodes. By default, a clock trusts itself, and has always done so.
     fn agreed(&self) -> Option<AgreedTime> {
         Some(AgreedTime { now_ms: self.now_ms(), since_ms: 0 })
     }

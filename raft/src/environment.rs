@@ -79,8 +79,8 @@ pub enum Elections {
 }
 
 /// The leader lease of partitions without timers: it never expires. Its expiry would stop a leader that reaches no
-/// majority from accepting proposals; the node does that instead, with [`RaftReplica::set_lacks_quorum`](crate::RaftReplica::set_lacks_quorum).
-/// Reads never rely on it.
+/// majority from accepting proposals; the node does that instead, with
+/// [`RaftReplica::set_lacks_quorum`](crate::RaftReplica::set_lacks_quorum). Reads never rely on it.
 const ENDLESS_LEASE_MS: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
 
 /// The directory of a log in the directory of all logs.

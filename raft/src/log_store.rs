@@ -120,7 +120,7 @@ impl LogStore {
         memberships.settle(committed);
         let shared = Arc::new(Shared {
             durable_end: OnceLock::new(),
-            windows: Mutex::new(TimeWindows::behind(log.newest_time_ms())),
+            windows: Mutex::new(TimeWindows::after(log.newest_time_ms())),
             log,
             order: Mutex::new(()),
             partition,

@@ -10,7 +10,8 @@ use super::state::{LocalCluster, LocalNode};
 pub(crate) struct Membership {
     /// The node's id in the cluster, once known.
     pub(crate) id: Option<u64>,
-    /// Whether the node was removed. A removed node is never started again.
+    /// Whether the node was removed. It is not started again, unless a later response shows that it has joined
+    /// under a new ID.
     pub(crate) removed: bool,
     /// The metadata index of the response that this is based on. Older responses are ignored: they may predate a new
     /// node.

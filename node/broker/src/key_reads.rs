@@ -110,7 +110,7 @@ pub async fn read(session: &ClientSession, request: KeyRequest, deadline: Instan
         }
         // The last batch may exceed the limit. The client repeats the read if no memory is free for it.
         let records = reservation.hold(batches).map_err(|_| scope.overloaded())?;
-        let batches = scope.permit(id.topic)?.release(records).into();
+        let batches = scope.permit(id.topic)?.deliver(records).into();
         let is_indexed = partitions.is_some();
         return Ok(KeyResponse { batches, next_offset, retained, is_complete, is_indexed, last_offset });
     }

@@ -87,6 +87,12 @@ impl Identity {
         matches!(self.origin, Origin::FormedClosed(_))
     }
 
+    /// The same as [`was_formed_with_authentication`](Self::was_formed_with_authentication).
+    #[must_use]
+    pub fn is_formed_closed(&self) -> bool {
+        self.was_formed_with_authentication()
+    }
+
     /// Returns the formation that this node was part of, or `None` if it joined later.
     #[must_use]
     pub fn formation(&self) -> Option<&Formation> {

@@ -56,8 +56,9 @@ pub(super) async fn fetch(
         // If the visible batches do not all fit, respond immediately: the next fetch reads the rest.
         if bytes >= bytes_min || is_cut && bytes > 0 || compacted.is_some() || is_late {
             reader.finish(bytes == 0)?;
-            let batches = scope.permit(id.topic)?.release(records).into();
-            // A pass may have removed records for later ones since the wait. A table must read on to those.
+            let batches = scope.permit(id.topic)?.deliver(records).into();
+            // Since the wait, compaction may have removed records that newer ones have superseded. A client that builds
+            // a table is not current before it has read those.
             let high_watermark = if compacted.is_some() { reader.visible_end() } else { high_watermark };
             let log_start_offset = reader.log_start_offset();
             let response = FetchResponse { batches, high_watermark, log_start_offset };

@@ -28,12 +28,12 @@ pub(super) struct TimeWindows {
 
 impl TimeWindows {
     /// For a log whose greatest leader time is `last_ms`.
-    pub(super) fn behind(last_ms: i64) -> Self {
+    pub(super) fn after(last_ms: i64) -> Self {
         Self { length_ms: None, phase_ms: 0, last_ms }
     }
 
-    /// Returns true if an entry with this leader time starts a new window.
-    fn begins_at(&mut self, time_ms: i64) -> bool {
+    /// Counts an entry with this leader time, and returns true if it starts a new window.
+    fn advance_to(&mut self, time_ms: i64) -> bool {
         // Leader times go back a little between two entries that were proposed concurrently. If they go back further, a
         // clock was wrong before or is wrong now: then the two entries should not share a segment.
         let went_back = time_ms < self.last_ms.saturating_sub(CLOCKS_APART_MAX_MS);
@@ -42,8 +42,8 @@ impl TimeWindows {
         }
         let before_ms = std::mem::replace(&mut self.last_ms, time_ms);
         self.length_ms.is_some_and(|length| {
-            let stretch = |time_ms: i64| time_ms.saturating_sub(self.phase_ms).div_euclid(length);
-            went_back || stretch(time_ms) != stretch(before_ms)
+            let window = |time_ms: i64| time_ms.saturating_sub(self.phase_ms).div_euclid(length);
+            went_back || window(time_ms) != window(before_ms)
         })
     }
 
@@ -51,7 +51,7 @@ impl TimeWindows {
     fn cut(&mut self, frames: Vec<Frame>) -> Vec<Vec<Frame>> {
         let mut parts = vec![Vec::new()];
         for frame in frames {
-            if self.begins_at(frame.leader_time_ms) || seals(&frame) {
+            if self.advance_to(frame.leader_time_ms) || seals(&frame) {
                 parts.push(Vec::new());
             }
             let last = parts.len() - 1;
@@ -68,8 +68,8 @@ fn seals(frame: &Frame) -> bool {
 impl LogStore {
     /// Limits each segment to one time window of this length from now on. `seed` is the same on all replicas of a
     /// partition and differs between partitions.
-    pub(crate) fn finish_by_age(&self, stretch: Option<Duration>, seed: u64) {
-        let length_ms = stretch.map(|length| i64::try_from(length.as_millis()).unwrap_or(i64::MAX).max(1));
+    pub(crate) fn seal_by_age(&self, window: Option<Duration>, seed: u64) {
+        let length_ms = window.map(|length| i64::try_from(length.as_millis()).unwrap_or(i64::MAX).max(1));
         let phase_ms = length_ms.map_or(0, |length| (seed % length.unsigned_abs()).cast_signed());
         let mut windows = self.shared.windows.lock();
         windows.length_ms = length_ms;
@@ -89,20 +89,20 @@ impl LogStore {
         let log = &self.shared.log;
         let mut parts = self.shared.windows.lock().cut(frames).into_iter();
         let mut last = parts.next().unwrap_or_default();
-        let mut begun = Vec::new();
+        let mut new_segments = Vec::new();
         for next in parts {
             if !last.is_empty() {
-                begun.extend(log.append(last, Box::new(|_| ())));
+                new_segments.extend(log.append(last, Box::new(|_| ())));
             }
             // In a segment without records there is nothing for retention to delete.
             let has_records = log.segments().last().is_some_and(|active| active.base_offset < log.end_offset());
             if has_records || next.first().is_some_and(seals) {
-                begun.extend(log.seal());
+                new_segments.extend(log.seal());
             }
             last = next;
         }
-        begun.extend(log.append(last, done));
-        begun.into_iter().for_each(|base_index| self.checkpoint(base_index));
+        new_segments.extend(log.append(last, done));
+        new_segments.into_iter().for_each(|base_index| self.checkpoint(base_index));
     }
 }
 
@@ -112,11 +112,11 @@ mod tests {
 
     fn begins(length_ms: Option<i64>, times_ms: &[i64]) -> Vec<i64> {
         let mut windows = TimeWindows { length_ms, phase_ms: 3, last_ms: 1_000_000 };
-        times_ms.iter().copied().filter(|time_ms| windows.begins_at(*time_ms)).collect()
+        times_ms.iter().copied().filter(|time_ms| windows.advance_to(*time_ms)).collect()
     }
 
     #[test]
-    fn a_stretch_begins_with_the_first_entry_in_it() {
+    fn a_window_begins_with_the_first_entry_in_it() {
         let times = [1_000_001, 1_000_002, 1_000_003, 1_000_009, 1_000_013, 0, 1_000_014, 1_000_050, 1_000_051];
         assert_eq!(begins(Some(10), &times), [1_000_003, 1_000_013, 1_000_050]);
         assert_eq!(begins(None, &times), []);

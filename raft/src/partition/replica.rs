@@ -53,7 +53,8 @@ pub enum LookupError {
 ///   only what a restart may lose.
 /// * Reads see only committed entries, which a later leader never replaces.
 ///
-/// Lock order: a component may read `machine` or the log while it holds its own lock. Neither calls a component.
+/// Lock order: the locks of the components come before those of `machine` and the log. The exceptions are the queue of
+/// `admission` and `key_locks`, which the log updates while it stores a batch. Nothing is locked under those two.
 #[derive(Debug)]
 pub struct PartitionReplica {
     pub(super) raft: RaftReplica,

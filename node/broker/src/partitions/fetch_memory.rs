@@ -145,17 +145,17 @@ pub(super) async fn fill<P: Readable>(
         let Some(batches) = part.read(share).await else { continue };
         // Only the first batch is sent regardless of its size. The next fetch starts with another partition.
         let is_first = found.bytes == 0;
-        if !is_first && size(&batches.parts) > space.max(reservation.bytes()) {
+        if !is_first && size(&batches.parts.0) > space.max(reservation.bytes()) {
             return found.cut();
         }
         let mut is_cut = batches.is_cut;
-        let mut held = reservation.hold(batches.parts);
+        let mut held = reservation.hold(batches.parts.0);
         if is_first && let Err(too_large) = &held {
             let Some(larger) = reservation.replace(too_large).await else { return found.cut() };
             reservation = larger;
             let Some(again) = part.read(too_large.bytes).await else { continue };
             is_cut = again.is_cut;
-            held = reservation.hold(again.parts);
+            held = reservation.hold(again.parts.0);
         }
         let Ok(records) = held else { return found.cut() };
         found.is_cut |= is_cut;
@@ -185,7 +185,8 @@ mod tests {
         async fn read(&mut self, bytes_max: usize) -> Option<Batches> {
             self.reads += 1;
             let count = (bytes_max / self.batch).max(1);
-            Some(Batches { parts: vec![Bytes::from(vec![0; self.batch]); count], is_cut: true, compacted: None })
+            let parts = crate::partitions::read::ReadRecords(vec![Bytes::from(vec![0; self.batch]); count]);
+            Some(Batches { parts, is_cut: true, compacted: None })
         }
 
         fn keep(&mut self, records: HeldRecords) {

@@ -39,7 +39,7 @@ pub struct ReadPermit<'a>(&'a ClientSession);
 impl ReadPermit<'_> {
     /// Charges the records to the user's quota, and returns their bytes.
     #[must_use]
-    pub fn release(self, records: HeldRecords) -> Vec<Bytes> {
+    pub fn deliver(self, records: HeldRecords) -> Vec<Bytes> {
         self.0.count_fetched(records.size());
         records.0
     }
@@ -103,7 +103,7 @@ impl<'a> FetchScope<'a> {
         let mut is_first_attempt = true;
         loop {
             let Batches { parts, is_cut, compacted } = reader.read(self.bytes_max).await?;
-            match reservation.hold(parts) {
+            match reservation.hold(parts.0) {
                 Ok(parts) => return Ok(Batches { parts, is_cut, compacted }),
                 Err(too_large) if is_first_attempt => {
                     reservation = reservation.replace(&too_large).await.ok_or_else(|| self.overloaded())?;
@@ -163,6 +163,6 @@ impl CachedResponse<'_> {
     /// Charges the batches to the user's quota, and returns their bytes in the order in which they were added.
     #[must_use]
     pub fn finish(self) -> Vec<Bytes> {
-        ReadPermit(self.scope.session).release(HeldRecords(attach_claim(self.batches.into_parts(), self.claim)))
+        ReadPermit(self.scope.session).deliver(HeldRecords(attach_claim(self.batches.into_parts(), self.claim)))
     }
 }

@@ -64,9 +64,13 @@ pub enum Gaps {
     FilledBehind,
 }
 
+/// Bytes that were read from a log. Only a [`FetchScope`](super::fetch_scope::FetchScope) can put them into a response.
+#[derive(Debug)]
+pub struct ReadRecords(pub(super) Vec<Bytes>);
+
 /// Record batches in their wire format, with offsets and leader epochs filled in.
 #[derive(Debug)]
-pub struct Batches<P = Vec<Bytes>> {
+pub struct Batches<P = ReadRecords> {
     /// The bytes, in order. Large batches are not copied.
     pub parts: P,
     /// True if more visible records follow.
@@ -295,7 +299,7 @@ impl PartitionReader {
             let after_marker = if self.gaps == Gaps::Filled { end } else { offset };
             parts.push(filler(after_marker.cast_signed() - 1, end.cast_signed() - 1, end_epoch.unwrap_or(-1)));
         }
-        Ok(Batches { parts, is_cut, compacted: reported })
+        Ok(Batches { parts: ReadRecords(parts), is_cut, compacted: reported })
     }
 
     /// Keeps the batches before the first one of a transaction, if the client cannot read that. Returns true if there

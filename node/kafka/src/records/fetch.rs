@@ -210,7 +210,8 @@ async fn handle(session: &Session, joined: &Arc<JoinedNode>, request: FetchReque
     }
     let mut fetches = fetches.into_iter();
     let responses = topics.into_iter().map(|topic| {
-        let permit = topic.id.and_then(|id| scope.permit(id).map_err(denial_code));
+        let permit =
+            topic.id.and_then(|id| scope.permit(id).map_err(|denial| denial_code(denial, topic.name.is_empty())));
         let partitions = fetches.by_ref().take(topic.partitions);
         let partitions = partitions.map(|partition| partition.into_response(permit, isolation)).collect();
         FetchResponseTopic { topic: topic.name, topic_id: topic.uuid, partitions }
@@ -219,9 +220,10 @@ async fn handle(session: &Session, joined: &Arc<JoinedNode>, request: FetchReque
 }
 
 /// Returns the code for a topic whose permission was revoked during the wait.
-fn denial_code(denial: ApiError) -> ErrorCode {
+fn denial_code(denial: ApiError, is_by_uuid: bool) -> ErrorCode {
     match denial.code {
         ApiCode::NotAuthorized => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        ApiCode::UnknownTopic if is_by_uuid => ErrorCode::UNKNOWN_TOPIC_ID,
         _ => KafkaError::from(denial).code,
     }
 }
@@ -340,7 +342,7 @@ impl PartitionFetch {
                     aborted_transactions: (isolation == Isolation::Committed).then(Vec::new),
                     log_start_offset: reader.log_start_offset().cast_signed(),
                     preferred_read_replica: broker(preferred),
-                    records: Some(permit.release(records).into()),
+                    records: Some(permit.deliver(records).into()),
                     ..FetchResponsePartition::default()
                 }
             }

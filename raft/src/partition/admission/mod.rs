@@ -25,7 +25,8 @@ use crate::types::Queue;
 /// * A proposed batch is counted in `queue` until it is in the log. So a check that reads the queue, then the log, and
 ///   then the committed state cannot miss it.
 ///
-/// Lock order: only the lock for freeing slots in `departures` is held across a wait. All others are held alone.
+/// Lock order: the lock for freeing slots in `departures`, which is the only one that is held across a wait; then the
+/// machine's tracker; then `queue`. The other locks are released before another one is taken.
 #[derive(Debug, Default)]
 pub(super) struct Admission {
     /// The batches that are proposed and not yet in the log.

@@ -36,7 +36,7 @@ impl PartitionReplica {
         let mut spans = self.retention.segment_spans.lock();
         change(&mut spans);
         let shortest = [spans.of_retention, spans.of_local_retention, spans.of_topic].into_iter().flatten().min();
-        self.raft.store().finish_by_age(shortest, self.seed());
+        self.raft.store().seal_by_age(shortest, self.seed());
     }
 
     /// As the leader, deletes the records that the retention does not keep; returns the new log start offset if it has

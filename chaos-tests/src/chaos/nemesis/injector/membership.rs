@@ -242,7 +242,7 @@ impl Injector<'_> {
     async fn remove(&mut self, node: u64, departure: Departure) -> Result<(), String> {
         let admin = self.admin.clone();
         // A request whose outcome is unknown may take effect, too.
-        self.leaving.insert(node);
+        let is_first_request = self.leaving.insert(node);
         match self.meanwhile(admin.remove_node(NodeId(node), Some(departure))).await {
             Ok(()) => Err(format!("node {node} is leaving")),
             Err(error) if matches!(error.code(), Some(ErrorCode::NodeRemoved | ErrorCode::UnknownNode)) => {
@@ -256,7 +256,12 @@ impl Injector<'_> {
                 }
                 Ok(())
             }
-            Err(error) => Err(error.to_string()),
+            Err(error) => {
+                if is_first_request && error.has_no_side_effects() {
+                    self.leaving.remove(&node);
+                }
+                Err(error.to_string())
+            }
         }
     }
 }
