@@ -120,6 +120,8 @@ impl Local {
     }
 
     fn prepare(&self, command: &mut Command) {
+        // A node rejects the variables that it does not know.
+        command.env_remove("QUORATE_PIPE_KILLS");
         command
             .env("QUORATE_SERVER", format!("127.0.0.1:{}", self.port))
             .env("QUORATE_NODE_BIN", &self.node)
