@@ -55,7 +55,7 @@ def prepare(folder: Path, kept: Path, script: str = "client") -> Script:
 def go(arguments: list[str], folder: Path, kept: Path) -> None:
     """Runs `go` with its caches in `kept`."""
     caches = {"GOMODCACHE": str(kept / "go" / "modules"), "GOCACHE": str(kept / "go" / "build"), "GOFLAGS": "-modcacherw"}
-    _run(["go", *arguments], folder, caches)
+    run(["go", *arguments], folder, caches)
 
 
 def classes(folder: Path, kept: Path) -> str:
@@ -75,12 +75,12 @@ def fetch(manifest: Path, kept: Path, command: list[str]) -> Path:
         shutil.rmtree(unfinished, ignore_errors=True)
         unfinished.mkdir(parents=True)
         shutil.copy(manifest, unfinished)
-        _run(command, unfinished, {})
+        run(command, unfinished, {})
         unfinished.rename(packages)
     return packages
 
 
-def _run(command: list[str], directory: Path, environment: dict[str, str]) -> None:
+def run(command: list[str], directory: Path, environment: dict[str, str]) -> None:
     with tempfile.TemporaryFile("w+", errors="replace") as output:
         try:
             environment = {**os.environ, **environment}
