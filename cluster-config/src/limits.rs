@@ -37,6 +37,9 @@ pub const FRAME_OVERHEAD_BYTES_MAX: usize = 64 * KIB;
 /// The largest frame between a client and a node, in bytes, in both directions.
 pub const CLIENT_FRAME_BYTES_MAX: usize = 16 * MIB;
 
+/// The maximum number of records in a batch, in addition to the limit on its size.
+pub const RECORDS_PER_BATCH_MAX: i32 = 1 << 20;
+
 /// The largest frame between two nodes, in bytes.
 pub const PEER_FRAME_BYTES_MAX: usize = 32 * MIB;
 

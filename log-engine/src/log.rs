@@ -14,8 +14,8 @@ use std::{ops::RangeInclusive, path::Path, sync::Arc};
 use bytes::{Bytes, BytesMut};
 
 use crate::{
-    BackgroundBudget, Completion, Frame, Hole, IndexFile, LogEngine, LogFailure, LogStart, OpenError, Opened, Recovery,
-    SEGMENT_HEADER_SIZE, ScrubReport, Vfs, Vote,
+    BackgroundBudget, Completion, Frame, FrameKind, Hole, IndexFile, LogEngine, LogFailure, LogStart, OpenError,
+    Opened, Recovery, SEGMENT_HEADER_SIZE, ScrubReport, Vfs, Vote,
     format::BATCH_FRAME_SIZE_MIN,
     recover, scrub,
     segment_file::SegmentFile,
@@ -180,7 +180,10 @@ impl Log {
         let mut position = state.active().extent.end;
         for frame in frames {
             let end = state.active().extent.end;
-            if end > SEGMENT_HEADER_SIZE as u64 && end + frame.disk_size() > self.shared.segment_bytes() {
+            let is_full = end + frame.disk_size() > self.shared.segment_bytes();
+            let is_too_far = frame.kind != FrameKind::Skip
+                && frame.stamp.is_some_and(|stamp| state.active().is_beyond_index(stamp.base_offset));
+            if end > SEGMENT_HEADER_SIZE as u64 && (is_full || is_too_far) {
                 self.write(&state, position, std::mem::take(&mut parts), None);
                 begun.push(self.roll(&mut state, Vec::new()));
                 position = state.active().extent.end;

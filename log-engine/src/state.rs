@@ -21,6 +21,14 @@ pub(crate) struct Segment {
     pub(crate) checkpointed: bool,
 }
 
+impl Segment {
+    /// Returns true if an entry at this offset should begin a new segment, which only long gaps cause. The sparse index
+    /// has 32 bits for the distance from the segment's first offset.
+    pub(crate) fn is_beyond_index(&self, offset: u64) -> bool {
+        offset.saturating_sub(self.extent.base_offset) > u64::from(u32::MAX)
+    }
+}
+
 /// The part of the log that is on stable storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Durable {

@@ -259,6 +259,11 @@ pub enum MetadataCommand {
     Heal(HealingChange),
     /// Records the progress of the backup or of a restore. Since level 12.
     Backup(crate::BackupChange),
+    /// Makes mirrors writable: all of them, or none. Since level 13.
+    PromoteMirrors {
+        /// The mirrors. Those that are promoted already stay as they are.
+        topics: Vec<crate::Promotion>,
+    },
 }
 
 /// A command nested in another one. It stays encoded until it is applied: with a recursive type, a deeply nested
@@ -355,6 +360,8 @@ pub enum MetadataReply {
     RecordsForgotten,
     /// The schedule of the archive or the restores are changed.
     ArchiveChanged,
+    /// The mirrors are writable.
+    MirrorsPromoted,
 }
 
 /// The reason a command was rejected. Nothing was changed.

@@ -24,8 +24,8 @@ pub use state::{
     ArchiveRow, ArchiveSchedule, ArchivedTopic, Assignment, AuditOutcome, AuditRecord, AuditedRow, Authority,
     AuthorityRow, BackupChange, BackupRow, Catalog, ChangeUsers, ClientKeyRow, Credential, DecodeMetadataError,
     FormerAuthority, HealingChange, HealingRow, Invitation, InvitedNode, KafkaBatches, KeyedBatches, LEVELS, Leaving,
-    LevelTooLow, Levels, LostRecords, MetadataRecoveryRow, MetadataState, NodePlace, NodeRow, PeerSecurity, PeersRow,
-    PinRow, QuotaRow, Reassignment, RebuildCause, RecoverMetadata, RecoverPartition, RecoveryRow, RestoreRow,
-    RestoreSource, Row, Targets, Tombstone, TopicAlteration, TopicCommandError, TopicRow, Transactions, UserChange,
-    UserRow,
+    LevelTooLow, Levels, LostRecords, MetadataRecoveryRow, MetadataState, Mirrors, NodePlace, NodeRow, PeerSecurity,
+    PeersRow, PinRow, Promotion, QuotaRow, Reassignment, RebuildCause, RecoverMetadata, RecoverPartition, RecoveryRow,
+    RestoreRow, RestoreSource, Row, Targets, Tombstone, TopicAlteration, TopicCommandError, TopicRow, Transactions,
+    UserChange, UserRow,
 };

@@ -27,7 +27,8 @@ pub use authority::{Authority, AuthorityRow, FormerAuthority};
 pub use backup::{BackupChange, BackupRow};
 pub use healing::{HealingChange, HealingRow, RebuildCause};
 pub use invitations::{Invitation, InvitedNode};
-pub use levels::{KafkaBatches, KeyedBatches, LEVELS, LevelTooLow, Levels, Transactions};
+pub use levels::{KafkaBatches, KeyedBatches, LEVELS, LevelTooLow, Levels, Mirrors, Transactions};
+pub use mirrors::Promotion;
 pub use nodes::{Leaving, NodePlace, NodeRow};
 pub use peers::{PeerSecurity, PeersRow};
 pub use pins::{PinRow, Reassignment, Targets};
@@ -326,6 +327,7 @@ impl MetadataState {
             MetadataCommand::RestoreTopic { source, topic, live } => self.restore_topic(*source, topic, live, index),
             MetadataCommand::EndRestores { topics } => self.end_restores(topics),
             MetadataCommand::Backup(change) => self.change_backup(change, index),
+            MetadataCommand::PromoteMirrors { topics } => self.promote_mirrors(topics),
             MetadataCommand::Heal(change) => self.heal(change),
             MetadataCommand::As { record, command } => self.apply_as(record, command, index),
             MetadataCommand::ForgetRecords { until, lost } => Ok(self.forget_records(*until, *lost)),
@@ -485,6 +487,7 @@ mod differences;
 mod healing;
 mod invitations;
 pub(crate) mod levels;
+mod mirrors;
 mod moves;
 mod nodes;
 mod peers;

@@ -4,7 +4,8 @@
 //! ```text
 //!  0  version u8 = 2       1  state kind u8: 0 nothing, 1 a partition's state, 2 the metadata,
 //!                            3 the state of a partition with idempotency keys, 4 that of a compacted partition,
-//!                            5 that of a partition with transactions, 6 that of one with archived chunks
+//!                            5 that of a partition with transactions, 6 that of one with archived chunks, 7 that of
+//!                            one with mirrored entries
 //!  2  log id of the membership (see the codec)      19  bytes of the membership u32, and the membership
 //!  …  the partition's end offset u64                 …  its log start offset u64        …  producers u32
 //!  …  each producer, ascending by id: id i64, epoch i16, leader time of its last batch i64, batches u8 (plus 128
@@ -16,6 +17,7 @@
 //!  …  if compacted, the keys even if there are none, then bytes u32, and bincode of `Compaction`
 //!  …  with transactions, the same (0 bytes if not compacted), then bytes u32, and bincode of `Transactions`
 //!  …  with archived chunks, the same, then bytes u32, and bincode of `quorate_archive::Chain`
+//!  …  with mirrored entries, the same, then their end offset u64, and the source's leader epoch i32
 //!  …  or the metadata: bincode of its rows
 //! ```
 //! Little-endian. The log engine writes each checkpoint to its own file, with a checksum. The applied metadata is in
@@ -103,7 +105,7 @@ impl Checkpoint {
         };
         let state = match code {
             0 => GroupState::Elsewhere,
-            1 | 3..=6 => GroupState::Partition(PartitionState::decode(&mut bytes, code)?),
+            1 | 3..=7 => GroupState::Partition(PartitionState::decode(&mut bytes, code)?),
             2 => GroupState::Metadata(Arc::new(MetadataState::decode(&bytes.split_off(0))?)),
             _ => return Err(DecodeError::Unsupported("checkpoint kind", code)),
         };

@@ -139,7 +139,9 @@ pub(crate) fn entry_of(frame: Frame) -> Result<Entry, DecodeError> {
         | FrameKind::KafkaTransactionalBatch
         | FrameKind::Marker
         | FrameKind::Aborts
-        | FrameKind::Archived => {
+        | FrameKind::Archived
+        | FrameKind::MirroredBatch
+        | FrameKind::Skip => {
             // Reject malformed payloads before they reach the log: they are about to change its state.
             match frame.kind {
                 FrameKind::Trim => drop(decode_trim(frame.payload.clone())?),

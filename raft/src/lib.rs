@@ -55,13 +55,13 @@ pub use open::ReplicaOpenError;
 pub use partition::{
     AppendError, AppendKind, AppendTicket, Appended, BatchKeys, CleanerLimits, CompactedRange, CompactionStatus, Cut,
     Enlisted, EpochEnd, Fetched, KeyCheck, KeyIndexStatus, KeyLock, KeyQuery, KeyRecords, LogRestore, LookupError,
-    Marker, PartitionReplica, PassError, PassReason, PassSummary, ProducerStatus, PurgeHolds, RecordKey, Retention,
-    is_due,
+    Marker, MirroredEntries, PartitionReplica, PassError, PassReason, PassSummary, ProducerStatus, PurgeHolds,
+    RecordKey, Retention, is_due,
 };
 pub use quorate_key_index::KeyIndexes;
 pub use quorate_partition_state::{
-    Append, IdleProducer, KeyTable, KeyedBatch, Outcome, PartitionState, ProducerEntry, ProducerTable, Undo, Written,
-    transactions::OpenTransaction,
+    Append, IdleProducer, KeyTable, KeyedBatch, Mirrored, Outcome, PartitionState, ProducerEntry, ProducerTable, Undo,
+    Written, transactions::OpenTransaction,
 };
 pub use repair::RepairOutcome;
 pub use replacement::{

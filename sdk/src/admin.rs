@@ -220,7 +220,7 @@ impl Client {
     }
 
     /// Applies an idempotent change. Later requests carry its metadata index, so their responses reflect it.
-    async fn change<F>(&self, call: Call, change: impl Fn(NodeApi, Context) -> F) -> Result<(), Error>
+    pub(crate) async fn change<F>(&self, call: Call, change: impl Fn(NodeApi, Context) -> F) -> Result<(), Error>
     where
         F: Future<Output = Result<Result<u64, ApiError>, RpcError>>,
     {

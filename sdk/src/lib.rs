@@ -20,6 +20,8 @@ mod group;
 mod healing;
 mod key_stream;
 mod login;
+#[doc(hidden)]
+pub mod mirror;
 mod partition_count;
 mod place;
 mod pool;

@@ -33,16 +33,19 @@ pub enum Format {
     /// Parts have BLAKE3 hashes, because SHA-256 limits the rate of restores and of tiered reads. Since metadata
     /// level 12.
     V2 = 2,
+    /// Like `V2`, with the entries and the group offsets of mirrors. Since metadata level 13.
+    V3 = 3,
 }
 
 impl Format {
-    /// The newest first.
-    const ALL: [Self; 2] = [Self::V2, Self::V1];
+    const ALL: [Self; 3] = [Self::V3, Self::V2, Self::V1];
+    /// One format for each hash of parts, the newest first.
+    const HASHES: [Self; 2] = [Self::V2, Self::V1];
 
     fn hash_part(self, bytes: &[u8]) -> Hash {
         match self {
             Self::V1 => Hash::of(bytes),
-            Self::V2 => Hash(blake3::hash(bytes).into()),
+            Self::V2 | Self::V3 => Hash(blake3::hash(bytes).into()),
         }
     }
 }
@@ -98,7 +101,11 @@ impl Part {
     /// Returns `bytes` if they have the hash of this part.
     pub fn check(self, bytes: Bytes) -> Result<Bytes, &'static str> {
         // A point also names pieces that were written before an upgrade, so its own format does not tell theirs.
-        if Format::ALL.iter().any(|format| format.hash_part(&bytes) == self.hash) { Ok(bytes) } else { Err(MISMATCH) }
+        if Format::HASHES.iter().any(|format| format.hash_part(&bytes) == self.hash) {
+            Ok(bytes)
+        } else {
+            Err(MISMATCH)
+        }
     }
 
     /// Returns this part of a whole object, verified.

@@ -106,6 +106,11 @@ fn signs(bug: PlantedBug) -> &'static [&'static str] {
         }
         PlantedBug::DuplicateOfAborted | PlantedBug::FillerSkipsUnread => &["lost-write"],
         PlantedBug::RetriedCommitRefused => &["false-outcome"],
+        PlantedBug::MirrorNotFenced => &["mirror-after-write"],
+        PlantedBug::MirrorSkipsUnread => &["mirror-lost-record"],
+        PlantedBug::MirrorCopiesAborted => &["mirror-wrong-record"],
+        PlantedBug::MirrorReplacesCommit => &["mirror-wrong-offset"],
+        PlantedBug::MirrorOffsetAhead => &["mirror-wrong-offset"],
         PlantedBug::LateBatchReopens => &["hanging-transaction"],
         PlantedBug::PendingOffsetsIgnored | PlantedBug::ZombieCommitsOffsets => &["not-exactly-once"],
         PlantedBug::AnswerBeforeMarkers => &["stale-end"],

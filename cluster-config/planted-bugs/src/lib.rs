@@ -148,11 +148,21 @@ pub enum PlantedBug {
     RebuildWithoutHeadroom,
     /// See [`what`](Self::what).
     RackToleranceUnreported,
+    /// See [`what`](Self::what).
+    MirrorNotFenced,
+    /// See [`what`](Self::what).
+    MirrorSkipsUnread,
+    /// See [`what`](Self::what).
+    MirrorCopiesAborted,
+    /// See [`what`](Self::what).
+    MirrorReplacesCommit,
+    /// See [`what`](Self::what).
+    MirrorOffsetAhead,
 }
 
 impl PlantedBug {
     /// All bugs.
-    pub const ALL: [Self; 68] = [
+    pub const ALL: [Self; 73] = [
         Self::AckBeforeSync,
         Self::VoteBeforeSync,
         Self::DedupLostOnFailover,
@@ -221,6 +231,11 @@ impl PlantedBug {
         Self::ExitForRefusedRejoin,
         Self::RebuildWithoutHeadroom,
         Self::RackToleranceUnreported,
+        Self::MirrorNotFenced,
+        Self::MirrorSkipsUnread,
+        Self::MirrorCopiesAborted,
+        Self::MirrorReplacesCommit,
+        Self::MirrorOffsetAhead,
     ];
 
     /// The bug's name in [`VARIABLE`].
@@ -294,6 +309,11 @@ impl PlantedBug {
             Self::IoErrorTakenForCorruption => "io-error-taken-for-corruption",
             Self::ExitForRefusedRejoin => "exit-for-refused-rejoin",
             Self::RebuildWithoutHeadroom => "rebuild-without-headroom",
+            Self::MirrorNotFenced => "mirror-not-fenced",
+            Self::MirrorSkipsUnread => "mirror-skips-unread",
+            Self::MirrorCopiesAborted => "mirror-copies-aborted",
+            Self::MirrorReplacesCommit => "mirror-replaces-commit",
+            Self::MirrorOffsetAhead => "mirror-offset-ahead",
             Self::RackToleranceUnreported => "rack-tolerance-unreported",
         }
     }
@@ -404,6 +424,11 @@ impl PlantedBug {
             Self::ExitForRefusedRejoin => "a node exits for a rejoin that the cluster will refuse",
             Self::RebuildWithoutHeadroom => "a rebuild leaves no space for the growth of partitions",
             Self::RackToleranceUnreported => "health does not report that the loss of a rack would stop a topic",
+            Self::MirrorNotFenced => "a mirrored entry is appended after an ordinary batch",
+            Self::MirrorSkipsUnread => "a copier skips to the end of the source after an empty response",
+            Self::MirrorCopiesAborted => "a copier ignores the list of aborted transactions",
+            Self::MirrorReplacesCommit => "a copied group offset replaces a local commit",
+            Self::MirrorOffsetAhead => "a group offset is copied before the records that precede it",
         }
     }
 

@@ -76,7 +76,7 @@ impl TopicOptionChanges {
     }
 
     /// Resets all options that these changes do not set, including retention and the segment size, but not
-    /// `archive`, `index.keys`, `protected`, and `remote.storage.enable` once it is true.
+    /// `archive`, `index.keys`, `mirror.*`, `protected`, and `remote.storage.enable` once it is true.
     #[must_use]
     pub fn reset_others(self) -> Self {
         Self { resets_others: true, ..self }

@@ -43,6 +43,9 @@ impl TopicOptions {
             .retention_bytes
             .map(|bytes| format!("the oldest records beyond {} per partition", size::format(bytes)));
         let mut deleted: Vec<_> = time.into_iter().chain(size).filter(|_| self.has_retention()).collect();
+        if self.follows_source_retention() {
+            deleted = vec!["the records that its source deletes".to_owned()];
+        }
         if let Some(policy) = self.compaction() {
             let age = if policy.min_lag.is_zero() {
                 String::new()

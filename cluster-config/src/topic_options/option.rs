@@ -47,6 +47,8 @@ pub enum OptionType {
     Words(&'static [&'static str]),
     /// A comma-separated list of `PARTITION:NODE`, or `*`.
     Replicas,
+    /// Printable ASCII characters, without spaces.
+    Text,
 }
 
 impl OptionType {
@@ -79,6 +81,9 @@ impl OptionType {
             Self::Words(words) => list(&|item| words.contains(&item)),
             Self::Replicas if value == "*" => Some(value.to_owned()),
             Self::Replicas => list(&|item| item.split_once(':').is_some_and(|(a, b)| is_number(a) && is_number(b))),
+            Self::Text => {
+                (!value.is_empty() && value.bytes().all(|byte| byte.is_ascii_graphic())).then(|| value.into())
+            }
         }
     }
 }
@@ -95,6 +100,7 @@ impl fmt::Display for OptionType {
             Self::Word(words) => write!(f, "one of {}", words.join(", ")),
             Self::Words(words) => write!(f, "a list of {}", words.join(", ")),
             Self::Replicas => f.write_str("a list of PARTITION:NODE, or *"),
+            Self::Text => f.write_str("printable ASCII text without spaces"),
         }
     }
 }

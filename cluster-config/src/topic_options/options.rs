@@ -5,9 +5,10 @@ use std::{collections::BTreeMap, time::Duration};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ARCHIVE, INDEX_KEYS, MAX_MESSAGE_BYTES, MIN_INSYNC_REPLICAS, OPTIONS_BYTES_MAX, PROTECTED, REMOTE_STORAGE_ENABLE,
-    RETENTION_BYTES, SEGMENT_MS, TIMESTAMP_AFTER_MAX_MS, TIMESTAMP_BEFORE_MAX_MS, TIMESTAMP_TYPE, TOPIC_OPTIONS,
-    TopicOption, TopicOptionChanges, TopicOptionError, changes::check_lags, linked, table::LOG_APPEND_TIME,
+    ARCHIVE, INDEX_KEYS, MAX_MESSAGE_BYTES, MIN_INSYNC_REPLICAS, MIRROR_OVERRIDES, MIRROR_SOURCE, OPTIONS_BYTES_MAX,
+    PROTECTED, REMOTE_STORAGE_ENABLE, RETENTION_BYTES, SEGMENT_MS, TIMESTAMP_AFTER_MAX_MS, TIMESTAMP_BEFORE_MAX_MS,
+    TIMESTAMP_TYPE, TOPIC_OPTIONS, TopicOption, TopicOptionChanges, TopicOptionError, changes::check_lags, linked,
+    table::LOG_APPEND_TIME,
 };
 use crate::{TopicConfig, limits};
 
@@ -102,7 +103,9 @@ impl TopicOptions {
     #[must_use]
     pub fn value(&self, option: &'static TopicOption, config: &TopicConfig) -> Option<OptionValue> {
         let derived = linked::read(config, option.name);
-        let default = option.default.map(str::to_owned).or_else(|| derived.clone())?;
+        let default = option.default.map(str::to_owned).or_else(|| derived.clone());
+        // An option without a default exists only where it is set.
+        let default = default.or_else(|| self.get(option.name).map(|_| String::new()))?;
         let own = self.get(option.name).map(str::to_owned).or(derived.filter(|value| *value != default));
         Some(OptionValue { option, is_set: own.is_some(), value: own.unwrap_or_else(|| default.clone()), default })
     }
@@ -128,6 +131,13 @@ impl TopicOptions {
         }
     }
 
+    pub(super) fn put(&mut self, name: &str, value: Option<String>) {
+        match value {
+            Some(value) => self.0.insert(name.to_owned(), value),
+            None => self.0.remove(name),
+        };
+    }
+
     /// Applies `changes` to these options and to the fields of `config` that they stand for. The result does not depend
     /// on the table: see [`TopicOptionChanges::checked`].
     ///
@@ -143,21 +153,22 @@ impl TopicOptions {
         if changes.resets_others() {
             // Tools that know only Kafka's configs replace all of them at once.
             self.0.retain(|name, _| {
-                [ARCHIVE, INDEX_KEYS, PROTECTED].contains(&name.as_str()) || was_tiered && name == REMOTE_STORAGE_ENABLE
+                [ARCHIVE, INDEX_KEYS, MIRROR_OVERRIDES, MIRROR_SOURCE, PROTECTED].contains(&name.as_str())
+                    || was_tiered && name == REMOTE_STORAGE_ENABLE
             });
             linked::LINKED.iter().for_each(|name| linked::write(config, name, None));
         }
         for (name, value) in changes.iter() {
             linked::write(config, name, value.and_then(|value| value.parse().ok()));
-            match value {
-                Some(value) => self.0.insert(name.to_owned(), value.to_owned()),
-                None => self.0.remove(name),
-            };
+            self.put(name, value.map(str::to_owned));
         }
         if self.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > OPTIONS_BYTES_MAX {
             return Err(TopicOptionError::TooLarge);
         }
         self.check_tiering(was_tiered)?;
+        if !self.is_mirror() && self.get(MIRROR_OVERRIDES).is_some() {
+            return Err(TopicOptionError::NotMirrored(MIRROR_OVERRIDES));
+        }
         if self.is_protected() && !was_protected {
             self.remove_default_limits(config);
         }

@@ -1,11 +1,11 @@
-//! The table of all topic options: every topic config of Kafka 4.4, and three of Quorate's own.
+//! The table of all topic options: every topic config of Kafka 4.4, and five of Quorate's own.
 //!
 //! The node that receives a request checks it against this table; the metadata state machine does not. A build may
 //! therefore add options and values, provided that it gives them the metadata level at which all nodes honor them.
 
 use super::{
     OptionClass::{self, Accepted, Implemented, Rejected},
-    OptionType::{self, Boolean, Int, Long, Ratio, Replicas, Word, Words},
+    OptionType::{self, Boolean, Int, Long, Ratio, Replicas, Text, Word, Words},
     TopicOption,
 };
 use crate::limits;
@@ -24,6 +24,10 @@ pub const CLEANUP_POLICY: &str = "cleanup.policy";
 pub const DELETE_RETENTION_MS: &str = "delete.retention.ms";
 /// The option that gives a topic an index by record key.
 pub const INDEX_KEYS: &str = "index.keys";
+/// The option that makes a topic a mirror, and identifies its source.
+pub const MIRROR_SOURCE: &str = "mirror.source";
+/// The option that lists the options which a mirror does not take from its source.
+pub const MIRROR_OVERRIDES: &str = "mirror.overrides";
 /// The option that protects the records of a topic from deletion.
 pub const PROTECTED: &str = "protected";
 /// The option for the age at which a record forces a compaction pass.
@@ -56,6 +60,9 @@ pub const KEY_STREAMS_LEVEL: u32 = 10;
 
 /// The metadata level that introduces the archive, [`ARCHIVE`] and tiered topics.
 pub const ARCHIVE_LEVEL: u32 = 11;
+
+/// The metadata level that introduces mirrors.
+pub const MIRROR_LEVEL: u32 = 13;
 
 pub(super) const LOG_APPEND_TIME: &str = "LogAppendTime";
 
@@ -184,6 +191,22 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
     )
     .default("0")
     .synonym("log.cleaner.min.compaction.lag.ms"),
+    option(
+        MIRROR_OVERRIDES,
+        Text,
+        "The options that a mirror does not copy from its source. Setting an option of a mirror adds it to this list, \
+         and resetting it removes it.",
+        Implemented,
+    )
+    .since(MIRROR_LEVEL),
+    option(
+        MIRROR_SOURCE,
+        Text,
+        "The cluster ID and the topic ID from which a mirror is copied. The topic is read-only while this is set. \
+         `quorate mirror run` sets it on new topics, and only `quorate mirror promote` removes it.",
+        Implemented,
+    )
+    .since(MIRROR_LEVEL),
     option(
         PROTECTED,
         Boolean,

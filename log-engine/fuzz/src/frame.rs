@@ -25,7 +25,8 @@ pub(crate) const FIELDS: [(usize, usize); 14] = [
 fn is_batch(code: u8) -> bool {
     let plain = [FrameKind::Batch, FrameKind::KafkaBatch, FrameKind::KeyedBatch];
     let of_transactions = [FrameKind::TransactionalBatch, FrameKind::KafkaTransactionalBatch, FrameKind::Marker];
-    plain.iter().chain(&of_transactions).any(|kind| *kind as u8 == code)
+    let mirrored = [FrameKind::MirroredBatch, FrameKind::Skip];
+    plain.iter().chain(&of_transactions).chain(&mirrored).any(|kind| *kind as u8 == code)
 }
 
 /// Decodes the input as a frame on disk, with the salt from the input, and as a frame on the wire. Neither copies any

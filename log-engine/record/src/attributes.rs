@@ -12,12 +12,18 @@ pub(crate) const LOG_APPEND_TIME: i16 = 1 << 3;
 /// Bit 4: a Kafka client wrote the batch in a transaction.
 pub(crate) const TRANSACTIONAL: i16 = 1 << 4;
 
+/// Bit 5: the batch is a transaction marker.
+pub(crate) const CONTROL: i16 = 1 << 5;
+
+/// Bit 6: the base timestamp is the time at which Kafka's log cleaner may remove the tombstones of the batch.
+pub(crate) const DELETE_HORIZON: i16 = 1 << 6;
+
 /// The attributes that Kafka defines and a producer must not set.
 const REFUSED: [(i16, &str); 4] = [
     (LOG_APPEND_TIME, "log-append timestamps from a producer"),
     (TRANSACTIONAL, "transactional batches without a transactional id"),
-    (1 << 5, "control batches"),
-    (1 << 6, "delete horizons"),
+    (CONTROL, "control batches"),
+    (DELETE_HORIZON, "delete horizons"),
 ];
 
 /// The attributes in the header at the start of `batch`; 0 if it ends before them.

@@ -86,6 +86,12 @@ impl BatchReader {
         self
     }
 
+    /// Accepts a batch that ends after its last record, as Kafka's log cleaner writes them.
+    pub(crate) fn allowing_trailing_gap(mut self) -> Self {
+        self.deltas.allow_trailing_gap();
+        self
+    }
+
     /// Returns the most memory that decompression takes at once, in bytes. Little of it is allocated before the first
     /// record is read. It is a few MiB at most, unless the producer chose a large window or block size.
     pub fn memory_size(&self) -> usize {

@@ -101,7 +101,24 @@ impl Rewrite {
         header.max_timestamp = header.max_timestamp.max(timestamp_ms);
     }
 
-    fn finish(self, append_time: Option<i64>) -> Bytes {
+    /// Returns the header so far.
+    pub(crate) fn header(&self) -> &BatchHeader {
+        &self.header
+    }
+
+    /// Returns the size of the batch before compression.
+    pub(crate) fn plain_size(&self) -> usize {
+        self.plain.len()
+    }
+
+    /// Sets the field that a batch without a producer does not use.
+    pub(crate) fn with_base_sequence(mut self, base_sequence: i32) -> Self {
+        self.header.base_sequence = base_sequence;
+        self
+    }
+
+    /// Returns the batch, with this log-append time if one is given.
+    pub(crate) fn finish(self, append_time: Option<i64>) -> Bytes {
         let flags = append_time.map_or(0, |_| LOG_APPEND_TIME);
         self.encode(flags, |header| header.max_timestamp = append_time.unwrap_or(header.max_timestamp))
     }

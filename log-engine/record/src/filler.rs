@@ -8,7 +8,7 @@ use crate::compaction::Rewrite;
 /// The attributes of a transaction marker: transactional, and control.
 const MARKER: i16 = 0b11_0000;
 /// A producer id that is never assigned.
-const PRODUCER_ID: i64 = i64::MAX;
+pub(crate) const PRODUCER_ID: i64 = i64::MAX;
 /// The key (version 0, commit), the value (version 0, coordinator epoch 0) and no headers, as encoded.
 const COMMIT: [u8; 13] = [8, 0, 0, 0, 1, 12, 0, 0, 0, 0, 0, 0, 0];
 

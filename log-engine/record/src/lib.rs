@@ -51,6 +51,8 @@ mod compression;
 mod cursor;
 mod filler;
 pub mod layout;
+#[doc(hidden)]
+pub mod mirror;
 mod partitioning;
 mod producer_stamp;
 mod record;

@@ -17,12 +17,19 @@ pub(crate) struct Deltas {
     lowest: i32,
     highest: i32,
     last: i32,
+    /// True if the last record must have the last offset of the batch.
+    ends_at_last: bool,
 }
 
 impl Deltas {
     pub(crate) fn new(header: &BatchHeader) -> Self {
         let last = header.last_offset_delta;
-        Self { lowest: 0, highest: last - (header.record_count - 1), last }
+        Self { lowest: 0, highest: last - (header.record_count - 1), last, ends_at_last: true }
+    }
+
+    /// Accepts a batch that ends after its last record.
+    pub(crate) fn allow_trailing_gap(&mut self) {
+        self.ends_at_last = false;
     }
 
     /// Reads the fields before the key of the next record. Returns its timestamp delta and its offset delta.
@@ -31,8 +38,7 @@ impl Deltas {
         record.byte("record attributes")?;
         let timestamp_delta = record.varlong("timestamp delta")?;
         let found = record.varint("offset delta")?;
-        // A batch ends at its last record.
-        let expected = if self.highest == self.last { self.last } else { self.lowest };
+        let expected = if self.ends_at_last && self.highest == self.last { self.last } else { self.lowest };
         if !(expected..=self.highest).contains(&found) {
             return Err(RecordError::InvalidOffsetDelta { expected, found });
         }

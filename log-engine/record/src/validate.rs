@@ -47,7 +47,12 @@ pub fn validate_transactional(batch: &[u8], limits: &BatchLimits) -> Result<Batc
     check(batch, limits, BatchHeader::parse(batch)?, attributes::TRANSACTIONAL)
 }
 
-fn check(batch: &[u8], limits: &BatchLimits, header: BatchHeader, allowed: i16) -> Result<BatchHeader, BatchError> {
+pub(crate) fn check(
+    batch: &[u8],
+    limits: &BatchLimits,
+    header: BatchHeader,
+    allowed: i16,
+) -> Result<BatchHeader, BatchError> {
     // Parsing ignores the flags that a stored batch may have.
     attributes::decode(attributes::of(batch) & !allowed)?;
     if header.has_gaps() {

@@ -85,6 +85,10 @@ pub enum FrameKind {
     Aborts = 16,
     /// A change of the chain of chunks that hold the partition's entries in the archive.
     Archived = 17,
+    /// A record batch that a mirror has copied from another cluster. It has no producer.
+    MirroredBatch = 18,
+    /// A gap in the offsets of a mirrored partition: the header of a batch, whose record count is the gap's length.
+    Skip = 19,
 }
 
 impl FrameKind {
@@ -107,6 +111,8 @@ impl FrameKind {
             15 => Self::Marker,
             16 => Self::Aborts,
             17 => Self::Archived,
+            18 => Self::MirroredBatch,
+            19 => Self::Skip,
             _ => return None,
         })
     }
@@ -126,7 +132,21 @@ impl FrameKind {
     /// Returns true if frames of this kind hold a record batch.
     #[must_use]
     pub fn is_batch(self) -> bool {
-        matches!(self, Self::Batch | Self::KafkaBatch | Self::KeyedBatch | Self::Marker) || self.is_transactional()
+        matches!(self, Self::Batch | Self::KafkaBatch | Self::KeyedBatch | Self::Marker)
+            || self.is_transactional()
+            || self.is_mirrored()
+    }
+
+    /// Returns true if frames of this kind take offsets at which no reader gets a record.
+    #[must_use]
+    pub fn is_gap(self) -> bool {
+        matches!(self, Self::Marker | Self::Skip)
+    }
+
+    /// Returns true if a mirror writes frames of this kind.
+    #[must_use]
+    pub fn is_mirrored(self) -> bool {
+        matches!(self, Self::MirroredBatch | Self::Skip)
     }
 
     /// Returns true if frames of this kind hold a batch of records that belong to a transaction.

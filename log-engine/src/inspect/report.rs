@@ -78,7 +78,7 @@ pub struct FrameCounts {
 }
 
 impl FrameCounts {
-    const KINDS: [FrameKind; 17] = [
+    const KINDS: [FrameKind; 19] = [
         FrameKind::Batch,
         FrameKind::Membership,
         FrameKind::Blank,
@@ -96,6 +96,8 @@ impl FrameCounts {
         FrameKind::Marker,
         FrameKind::Aborts,
         FrameKind::Archived,
+        FrameKind::MirroredBatch,
+        FrameKind::Skip,
     ];
 
     pub(super) fn count(&mut self, header: &FrameHeader) {

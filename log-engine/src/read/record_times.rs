@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use quorate_record::{BatchHeader, BatchReader, DecodeLimits};
 
 use super::Found;
-use crate::{Frame, IndexPoint};
+use crate::{Frame, FrameKind, IndexPoint};
 
 /// The approximate number of stretches in a full segment. A lookup rereads one of them.
 const STRETCHES: u64 = 64;
@@ -97,7 +97,7 @@ pub(crate) fn stated(batch: &BatchHeader) -> Option<i64> {
 /// Keys, values and headers are not decoded. The rest of a batch that cannot be decompressed or split into records
 /// counts as one record with the timestamp from the batch header.
 pub fn record_timestamps(frame: &Frame) -> impl Iterator<Item = (u64, i64)> {
-    let batch = frame.stamp.zip(BatchHeader::parse(&frame.payload).ok());
+    let batch = frame.stamp.filter(|_| frame.kind != FrameKind::Skip).zip(BatchHeader::parse(&frame.payload).ok());
     batch.into_iter().flat_map(|(stamp, header)| {
         let (heads, failed) = match BatchReader::new(&frame.payload, &DecodeLimits::of_readers()) {
             Ok(heads) => (Some(heads), None),

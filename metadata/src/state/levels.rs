@@ -4,7 +4,7 @@
 //! cluster raises its level automatically once every node has reported that it supports the new one. There is no
 //! downgrade: a node that does not support the cluster's level is rejected.
 
-use quorate_cluster_config::{NodeId, TopicId};
+use quorate_cluster_config::{NodeId, TopicId, topic_options::MIRROR_LEVEL};
 use serde::{Deserialize, Serialize};
 
 use super::{MetadataState, Row};
@@ -46,6 +46,7 @@ pub struct Levels {
 /// | 12 | the newest point of the archive; timelines; a protected topic keeps its backup and its replicas |
 /// | 13 | new partitions with more replicas than racks are spread evenly; those with one or two avoid a node that may lack its volume |
 /// | 13 | a planned reassignment is ignored if it leads away from a pin |
+/// | 13 | mirrors (see [`Mirrors`]) |
 pub const LEVELS: Levels = Levels { min: 1, max: 13 };
 
 /// The level that introduces batches from Kafka clients.
@@ -93,6 +94,13 @@ pub struct KafkaBatches(());
 /// No such batch gets into a log without it. The level never falls, so the proof stays valid.
 #[derive(Clone, Copy, Debug)]
 pub struct KeyedBatches(());
+
+/// Proof that all nodes of the cluster support mirrors.
+///
+/// No mirrored entry gets into a log without it, and no row of mirrors into a coordinator. The level never falls, so
+/// the proof stays valid.
+#[derive(Clone, Copy, Debug)]
+pub struct Mirrors(());
 
 /// A feature needs a higher metadata level than the cluster has.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -156,6 +164,14 @@ impl MetadataState {
     /// While a node may run an older build.
     pub fn transactions(&self) -> Result<Transactions, LevelTooLow> {
         self.require_level(TRANSACTIONS, "transactions").map(|()| Transactions(()))
+    }
+
+    /// Checks that topics may be mirrors.
+    ///
+    /// # Errors
+    /// While a node may run an older build.
+    pub fn mirrors(&self) -> Result<Mirrors, LevelTooLow> {
+        self.require_level(MIRROR_LEVEL, "mirrors").map(|()| Mirrors(()))
     }
 
     /// Checks that coordinators may store groups whose members use `group.protocol=consumer`.

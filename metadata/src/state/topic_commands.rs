@@ -9,8 +9,8 @@
 use quorate_cluster_config::{
     NodeId, TopicConfig, TopicId, TopicName, TopicOptionChanges, TopicOptions,
     topic_options::{
-        ARCHIVE_LEVEL, CLEANUP_POLICY, KEY_STREAMS_LEVEL, REMOTE_STORAGE_ENABLE, RETENTION_BYTES, RETENTION_MS,
-        TopicOption, TopicOptionError,
+        ARCHIVE_LEVEL, CLEANUP_POLICY, KEY_STREAMS_LEVEL, MIRROR_LEVEL, REMOTE_STORAGE_ENABLE, RETENTION_BYTES,
+        RETENTION_MS, TopicOption, TopicOptionError,
     },
 };
 
@@ -107,7 +107,7 @@ impl MetadataState {
     /// Returns true if the cluster cannot store all options yet, although all of its nodes support them.
     #[must_use]
     pub fn awaits_topic_options(&self) -> bool {
-        [TOPIC_OPTIONS, COMPACTION, KEY_STREAMS_LEVEL, ARCHIVE_LEVEL]
+        [TOPIC_OPTIONS, COMPACTION, KEY_STREAMS_LEVEL, ARCHIVE_LEVEL, MIRROR_LEVEL]
             .into_iter()
             .any(|level| self.level() < level && self.level_within_reach() >= Some(level))
     }

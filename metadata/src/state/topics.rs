@@ -183,7 +183,8 @@ impl MetadataState {
         let mut topic = self.known_topic(id, name)?.clone();
         let mut config = alteration.of(&topic.config);
         let mut options = self.topic_options(id).clone();
-        options.apply(changes, &mut config).map_err(invalid_option)?;
+        let effective = options.effective_changes(changes, alteration.option_names().map(|name| name as &str));
+        options.apply(&effective.map_err(invalid_option)?, &mut config).map_err(invalid_option)?;
         // A reset of all options does not affect what the same command sets.
         let config = alteration.of(&config);
         alteration.option_names().for_each(|name| options.record(name, &config));
@@ -202,6 +203,9 @@ impl MetadataState {
             options.loss_since(&config, (before, &topic.config)).or(fewer_copies).filter(|_| options.is_protected())
         {
             before.check_unprotected(name, action).map_err(MetadataRefusal::Invalid)?;
+        }
+        if added > 0 && !changes.are_copied() {
+            before.check_not_mirror(name, "add partitions").map_err(MetadataRefusal::Invalid)?;
         }
         if added > 0 && (options.has_key_index() || before.has_key_index()) {
             return Err(MetadataRefusal::Invalid(format!(

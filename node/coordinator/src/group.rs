@@ -27,6 +27,11 @@ pub trait Topics {
     }
     /// Returns true if a topic with this id existed and was deleted.
     fn was_deleted(&self, topic: TopicId) -> bool;
+    /// Returns true if the topic is a mirror that has not been promoted.
+    fn is_mirror(&self, topic: TopicId) -> bool {
+        let _ = topic;
+        false
+    }
     /// The partitions that were recovered from this metadata index on, oldest first.
     fn recovered_since(&self, metadata_index: u64) -> Vec<Recovered> {
         let _ = metadata_index;

@@ -10,6 +10,7 @@ mod connection_order;
 mod error;
 mod group;
 mod kafka;
+mod mirrors;
 mod owners;
 mod pending;
 mod persistence;

@@ -3,7 +3,7 @@
 use quorate_cluster_config::{Name, PartitionId, limits};
 use quorate_protocol::CommittedOffset;
 
-use crate::{CoordinatorState, Row, Topics, kafka::MemoryUsage};
+use crate::{CoordinatorState, Row, Topics, kafka::MemoryUsage, mirrors::copied_rows};
 
 impl CoordinatorState {
     /// Loads a saved row. Offsets without a group are ignored: no such row is ever written.
@@ -27,6 +27,11 @@ impl CoordinatorState {
             }
             Row::MemberOwner { group, member, user } => self.owners.load(group, member, user),
             Row::PendingOffsets { group, number, pending } => self.pending.load(group, number, pending),
+            Row::MirrorProgress { topic, partitions } => self.mirrors.load(topic, partitions),
+            Row::CopiedOffsets { group, offsets } => {
+                let Some(entry) = self.groups.get_mut(&group) else { return };
+                offsets.into_iter().for_each(|(partition, committed)| entry.store_copy(partition, committed));
+            }
             Row::OffsetNotes { group, notes } => {
                 if let Some(entry) = self.groups.get_mut(&group) {
                     entry.notes.extend(notes);
@@ -72,8 +77,11 @@ impl CoordinatorState {
             rows.extend(
                 chunks.map(|chunk| Row::Offsets { group: name.clone(), offsets: chunk.iter().copied().collect() }),
             );
+            entry.copied = entry.current_copies();
+            rows.extend(copied_rows(name, &entry.copied));
             rows.extend(Row::notes(name, &entry.notes));
         }
+        rows.extend(self.mirrors.snapshot(topics));
         rows.extend(self.owners.rows());
         rows.extend(self.pending.rows());
         rows
@@ -91,6 +99,7 @@ impl CoordinatorState {
             rows.extend(
                 chunks.map(|chunk| Row::Offsets { group: name.clone(), offsets: chunk.iter().copied().collect() }),
             );
+            rows.extend(copied_rows(name, &entry.current_copies()));
             rows.extend(Row::notes(name, &entry.notes));
             groups.push((name.clone(), rows));
         }
@@ -109,6 +118,8 @@ impl CoordinatorState {
         let modern = |name: Name| Some(Row::ModernGroup { group: self.modern.get(&name)?.saved(), name });
         let modern_changed = std::mem::take(&mut self.modern_changed).into_iter().filter_map(modern);
         let mut rows: Vec<Row> = gone.chain(changed).chain(kafka_changed).chain(modern_changed).collect();
+        // Before the other offsets, which replace a copy and are never replaced by one.
+        rows.extend(self.mirrors.take_changes());
         for (group, offsets) in std::mem::take(&mut self.offsets) {
             let offsets: Vec<_> = offsets.into_iter().collect();
             let chunks = offsets.chunks(limits::OFFSETS_PER_COMMIT_MAX);

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_cluster_config::{Name, PartitionId, limits};
-use quorate_protocol::CommittedOffset;
+use quorate_cluster_config::{Name, PartitionId, PartitionIndex, TopicId, limits};
+use quorate_protocol::{CommittedOffset, mirror::MirrorProgress};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -14,7 +14,7 @@ use crate::{
 
 /// A change of a group. New variants may only be appended, and are written only once all nodes support them: the Kafka
 /// variants need metadata level 2, `ModernGroup` level 3, and `MemberOwner` level 5. Free-form group names and
-/// negative offsets need level 7, and `PendingOffsets` level 9.
+/// negative offsets need level 7, `PendingOffsets` level 9, and the variants of mirrors level 13.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Row {
     /// The new state of a group, without its committed offsets.
@@ -85,21 +85,38 @@ pub enum Row {
         /// The offsets.
         pending: PendingOffsets,
     },
+    /// New committed offsets that a mirror has copied from its source.
+    CopiedOffsets {
+        /// The group, which exists.
+        #[serde(deserialize_with = "Name::deserialize_group")]
+        group: Name,
+        /// By partition, at most `OFFSETS_PER_COMMIT_MAX`.
+        offsets: BTreeMap<PartitionId, CommittedOffset>,
+    },
+    /// The new progress of partitions of a mirror.
+    MirrorProgress {
+        /// The mirror.
+        topic: TopicId,
+        /// By partition. If there are none, the progress of all partitions is removed.
+        partitions: BTreeMap<PartitionIndex, MirrorProgress>,
+    },
 }
 
 impl Row {
-    /// The group that changes.
+    /// The group that changes, if any.
     #[must_use]
-    pub fn group(&self) -> &Name {
+    pub fn group(&self) -> Option<&Name> {
         match self {
             Self::Group { name, .. }
             | Self::GroupGone { name }
             | Self::KafkaGroup { name, .. }
-            | Self::ModernGroup { name, .. } => name,
+            | Self::ModernGroup { name, .. } => Some(name),
             Self::Offsets { group, .. }
             | Self::OffsetNotes { group, .. }
             | Self::MemberOwner { group, .. }
-            | Self::PendingOffsets { group, .. } => group,
+            | Self::PendingOffsets { group, .. }
+            | Self::CopiedOffsets { group, .. } => Some(group),
+            Self::MirrorProgress { .. } => None,
         }
     }
 

@@ -15,6 +15,7 @@ use crate::{
     error::Refusal,
     group::{Group, Member, Topics},
     kafka::{KafkaAnswer, KafkaGroup, KafkaRefusal, MemoryUsage, ModernGroup, OffsetNote, Patterns, Ticket},
+    mirrors::Mirrors,
     owners::Owners,
     pending::Pending,
 };
@@ -27,6 +28,8 @@ pub(crate) struct Entry {
     pub(crate) committed: BTreeMap<PartitionId, CommittedOffset>,
     /// The metadata that Kafka clients stored with some of the committed offsets.
     pub(crate) notes: BTreeMap<PartitionId, OffsetNote>,
+    /// The offsets that a mirror has copied last. Any other committed offset is a local one.
+    pub(crate) copied: BTreeMap<PartitionId, CommittedOffset>,
 }
 
 /// Returns true unless the offset is a negative one from a Kafka client, which is stored in two's complement. Only
@@ -70,6 +73,7 @@ pub struct CoordinatorState {
     pub(crate) kept: MemoryUsage,
     pub(crate) owners: Owners,
     pub(crate) pending: Pending,
+    pub(crate) mirrors: Mirrors,
     /// The order of the connections on which producers that keep their epoch send offsets.
     pub connections: crate::ConnectionOrder,
 }
@@ -370,6 +374,7 @@ impl CoordinatorState {
                 self.forget_modern(name);
                 self.notes.remove(name);
                 self.offsets.remove(name);
+                self.mirrors.copied.remove(name);
                 self.owners.forget(name);
                 self.changed.remove(name);
                 self.gone.insert(name.clone());

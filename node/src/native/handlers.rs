@@ -9,7 +9,7 @@ use quorate_node_broker::{
     archive,
     coordinators::{self},
     key_reads,
-    partitions::{compaction, count, lookups, read::Gaps, release_producer, trim},
+    partitions::{append::mirrored, compaction, count, lookups, read::Gaps, release_producer, trim},
 };
 use quorate_protocol::{
     AddNodeRequest, AlterTopicRequest, ApiError, ArchiveRequest, ArchiveStatus, ArrivalRequest, ArrivalTimesRequest,
@@ -23,6 +23,10 @@ use quorate_protocol::{
     SecurityRequest, SecurityResponse, SparseFetchResponse, TasksResponse, Tiers, TimestampRequest, TopicInfo,
     TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest, TopicsResponse,
     TransactionOffsets, TransactionRequest, TransactionResponse, TrimRequest, TrimResponse, WithOptions,
+    mirror::{
+        CopyOffsetsRequest, MirrorInfo, MirrorPosition, MirrorPromotion, MirroredAppend, ProgressRequest,
+        ProgressResponse, TargetOffset,
+    },
 };
 use tarpc::context::Context;
 use tokio::time::Instant;
@@ -374,6 +378,33 @@ impl QuorateApi for Server {
 
     async fn arrival_times(self, context: Context, request: ArrivalTimesRequest) -> Result<Vec<Option<i64>>, ApiError> {
         lookups::arrival_times(self.session.joined()?, request, work_until(context.deadline)).await
+    }
+
+    async fn mirrors(self, _: Context) -> Result<Vec<MirrorInfo>, ApiError> {
+        admin::mirrors::list(self.session.joined()?, &self.session.access).await
+    }
+
+    async fn mirror_position(self, context: Context, partition: PartitionId) -> Result<MirrorPosition, ApiError> {
+        Box::pin(mirrored::position(&self.session, partition, work_until(context.deadline))).await
+    }
+
+    async fn append_mirrored(self, _: Context, request: MirroredAppend) -> Result<u64, ApiError> {
+        Box::pin(mirrored::append(&self.session, request)).await
+    }
+
+    async fn mirror_progress(self, context: Context, request: ProgressRequest) -> Result<ProgressResponse, ApiError> {
+        let coordinators = &self.session.broker.coordinators;
+        coordinators.mirror_progress(self.session.joined()?, request, work_until(context.deadline)).await
+    }
+
+    async fn copy_offsets(self, context: Context, request: CopyOffsetsRequest) -> Result<Vec<TargetOffset>, ApiError> {
+        let coordinators = &self.session.broker.coordinators;
+        coordinators.copy_offsets(self.session.joined()?, request, work_until(context.deadline)).await
+    }
+
+    async fn promote_mirrors(self, context: Context, topics: Vec<MirrorPromotion>) -> Result<u64, ApiError> {
+        admin::mirrors::promote(self.session.joined()?, &self.session.access, topics, work_until(context.deadline))
+            .await
     }
 
     async fn arrival_time(self, context: Context, request: ArrivalRequest) -> Result<Option<i64>, ApiError> {

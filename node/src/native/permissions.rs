@@ -69,6 +69,21 @@ pub(crate) fn check<E>(
         Call::Erasure { request } => topic(request.topic, TopicAccess::Manage),
         Call::BackUpTopic { topic: id } => topic(*id, TopicAccess::Manage),
         Call::Trim { request } => topic(request.topic, TopicAccess::Manage),
+        Call::AppendMirrored { request } => topic(request.partition.topic, TopicAccess::Manage),
+        Call::MirrorPosition { partition } => topic(partition.topic, TopicAccess::Read),
+        Call::MirrorProgress { request } if request.reports.is_empty() => topic(request.topic, TopicAccess::See),
+        Call::MirrorProgress { request } => topic(request.topic, TopicAccess::Manage),
+        Call::CopyOffsets { request } => {
+            request.offsets.iter().try_for_each(|copy| topic(copy.partition.topic, TopicAccess::Manage))?;
+            require(Requirement::Group(&request.group, GroupAccess::Manage))
+        }
+        Call::PromoteMirrors { topics } => {
+            for mirror in topics {
+                let named = Some(&mirror.name);
+                require(Requirement::Topic { id: mirror.topic, named, access: TopicAccess::Manage })?;
+            }
+            require(Requirement::Known)
+        }
         Call::DeleteTopic { request } => {
             require(Requirement::Topic { id: request.id, named: Some(&request.name), access: TopicAccess::Manage })
         }
@@ -86,6 +101,7 @@ pub(crate) fn check<E>(
         | Call::Topics { .. }
         | Call::TopicsPage { .. }
         | Call::Tasks { .. }
+        | Call::Mirrors {}
         | Call::ConsumerGroupsTopic {}
         | Call::TransactionsTopic { .. }
         | Call::Authority {}
@@ -176,7 +192,8 @@ macro_rules! with_all_calls {
             CreateTopicWithOptions AlterTopicWithOptions TopicOptions FetchSparse Compact CompactionInfo Erasure
             TransactionsTopic CoordinateTransaction ProduceInTransaction CommitInTransaction FetchUncommitted PartitionTransactions
             PendingOffsets ReadKey ProduceIf KeyIndex Archive RestoreTopic Healing Restore RestorePeriods RestoreProgress Timeline
-            BackUpTopic RecordEnds ReplicaTransactions ProduceIfFirstAttempt Tiers Identity ArrivalTimes)
+            BackUpTopic RecordEnds ReplicaTransactions ProduceIfFirstAttempt Tiers Identity ArrivalTimes Mirrors
+            MirrorPosition AppendMirrored MirrorProgress CopyOffsets PromoteMirrors)
     };
 }
 

@@ -143,6 +143,7 @@ impl Server {
             QuorateApiRequest::ProduceIf { request } | QuorateApiRequest::ProduceIfFirstAttempt { request } => {
                 request.request.batch.len()
             }
+            QuorateApiRequest::AppendMirrored { request } => request.batches.len(),
             request => append_of(request).map_or(0, |(append, _)| append.batch.len()),
         };
         self.session.account.charge_request(&state, records);
@@ -213,6 +214,7 @@ fn kind_of(message: &ClientMessage<QuorateApiRequest>) -> RequestKind {
     match request.message {
         Call::Produce { .. }
         | Call::ProduceInTransaction { .. }
+        | Call::AppendMirrored { .. }
         | Call::ProduceIf { .. }
         | Call::ProduceIfFirstAttempt { .. } => RequestKind::Write,
         Call::Fetch { .. }

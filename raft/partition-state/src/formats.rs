@@ -54,4 +54,10 @@ fn a_state_with_all_parts_has_its_layout() {
     state.encode(&mut bytes);
     assert_eq!(hex(&bytes), head.concat() + &parts.concat());
     assert_eq!(PartitionState::decode(&mut bytes.freeze(), 6).unwrap(), state);
+
+    let state = state.with_mirrored(crate::Mirrored { end_offset: 16, source_epoch: 17 });
+    let mut bytes = BytesMut::new();
+    state.encode(&mut bytes);
+    assert_eq!(hex(&bytes), head.concat() + &parts.concat() + "100000000000000011000000");
+    assert_eq!(PartitionState::decode(&mut bytes.freeze(), state.kind()).unwrap(), state);
 }

@@ -23,7 +23,7 @@ pub mod transactions;
 pub use entries::IdleProducer;
 pub use idempotency::{KeyTable, KeyedBatch};
 pub use producers::{ProducerEntry, ProducerTable, Written};
-pub use state::{Append, Outcome, PartitionState, Undo};
+pub use state::{Append, Mirrored, Outcome, PartitionState, Undo, moves_log_start};
 pub use tracker::Tracker;
 
 /// The only part of `std` in use: clients choose producer IDs, so their hashes must be keyed. No outcome may depend on

@@ -9,6 +9,7 @@ use quorate_cluster_config::limits::OPEN_TRANSACTIONS_MAX;
 use quorate_log_engine::FrameKind;
 use quorate_record::BatchHeader;
 
+pub use self::mirrored::{Mirrored, moves_log_start};
 use crate::{
     compaction::{Compaction, Position, Step},
     entries::IdleProducer,
@@ -137,10 +138,11 @@ enum UndoTables {
     Expired(Vec<(i64, ProducerEntry)>),
     Compacted(Arc<Compaction>),
     Archived(Arc<Chain>),
+    Mirrored(Mirrored),
 }
 
-/// End offset, log start offset, producers, idempotency keys, compacted runs, transactions and archived chunks after
-/// some prefix of the log.
+/// End offset, log start offset, producers, idempotency keys, compacted runs, transactions, archived chunks and
+/// mirrored offsets after some prefix of the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartitionState {
     end_offset: u64,
@@ -150,6 +152,7 @@ pub struct PartitionState {
     compaction: Arc<Compaction>,
     transactions: Arc<Transactions>,
     chain: Arc<Chain>,
+    mirrored: Mirrored,
 }
 
 impl PartitionState {
@@ -223,6 +226,9 @@ impl PartitionState {
     pub fn advance(&mut self, append: &Append<'_>) -> (Outcome, Undo) {
         if append.kind == FrameKind::Marker {
             return self.mark(append);
+        }
+        if append.kind.is_mirrored() {
+            return self.mirror(append);
         }
         let mut undo = self.undo_nothing();
         let producer = match self.decide(append) {
@@ -378,6 +384,7 @@ impl PartitionState {
             UndoTables::Untouched => {}
             UndoTables::Compacted(before) => self.compaction = before,
             UndoTables::Archived(before) => self.chain = before,
+            UndoTables::Mirrored(before) => self.mirrored = before,
             UndoTables::Keyed(forgotten) => self.keys.undo(forgotten),
             UndoTables::Written(producer_id, before) => _ = self.producers.set(producer_id, before),
             UndoTables::Replaced(producer_id, evicted) => {
@@ -479,5 +486,6 @@ impl PartitionState {
 }
 
 mod archived;
+mod mirrored;
 #[cfg(test)]
 mod tests;

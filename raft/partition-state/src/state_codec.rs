@@ -6,7 +6,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use quorate_cluster_config::limits::{BATCHES_IN_FLIGHT_MAX, KEYS_PER_PARTITION_MAX, PRODUCERS_PER_PARTITION_MAX};
 
 use crate::{
-    KeyTable, KeyedBatch, PartitionState, ProducerEntry, ProducerTable, Written,
+    KeyTable, KeyedBatch, Mirrored, PartitionState, ProducerEntry, ProducerTable, Written,
     compaction::Compaction,
     decode::{DecodeError, need},
     entries,
@@ -27,12 +27,18 @@ impl PartitionState {
     /// Returns the state kind of its checkpoint: the oldest one that can hold this state, so that older builds read it.
     pub fn kind(&self) -> u8 {
         match self {
+            _ if self.is_mirrored() => 7,
             _ if self.has_chain() => 6,
             _ if self.has_transactions() => 5,
             _ if self.compaction().is_used() => 4,
             _ if self.keys().is_empty() => 1,
             _ => 3,
         }
+    }
+
+    /// Returns true if only builds with mirrors can read this state.
+    fn is_mirrored(&self) -> bool {
+        self.mirrored().end_offset > 0
     }
 
     /// Returns true if only builds with transactions can read this state.
@@ -68,7 +74,8 @@ impl PartitionState {
             }
         }
         let is_compacted = self.compaction().is_used();
-        let has_transactions = self.has_transactions() || self.has_chain();
+        let has_chain = self.has_chain() || self.is_mirrored();
+        let has_transactions = self.has_transactions() || has_chain;
         if !self.keys().is_empty() || is_compacted || has_transactions {
             encode_keys(self.keys(), buffer);
         }
@@ -81,8 +88,12 @@ impl PartitionState {
             let transactions = transactions.into_planted();
             put_part(entries::encode(&*transactions), buffer);
         }
-        if self.has_chain() {
+        if has_chain {
             put_part(entries::encode(self.chain()), buffer);
+        }
+        if self.is_mirrored() {
+            buffer.put_u64_le(self.mirrored().end_offset);
+            buffer.put_i32_le(self.mirrored().source_epoch);
         }
     }
 
@@ -145,8 +156,16 @@ impl PartitionState {
         if has_transactions {
             state = state.with_transactions(entries::decode(&get_part(bytes)?, "transactions")?);
         }
-        if kind == 6 {
+        if kind >= 6 {
             state = state.with_chain(entries::decode(&get_part(bytes)?, "archived chunks")?);
+        }
+        if kind == 7 {
+            need(bytes, 12)?;
+            let mirrored = Mirrored { end_offset: bytes.get_u64_le(), source_epoch: bytes.get_i32_le() };
+            if !(1..=end_offset).contains(&mirrored.end_offset) {
+                return Err(DecodeError::Malformed("end of the mirrored offsets"));
+            }
+            state = state.with_mirrored(mirrored);
         }
         Ok(state)
     }

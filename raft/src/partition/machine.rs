@@ -8,8 +8,10 @@ use std::{
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
+use quorate_log_engine::FrameKind;
 use quorate_partition_state::{
-    Outcome, PartitionState, Tracker, compaction::Compaction, entries::decode_expiry, transactions::Transactions,
+    Mirrored, Outcome, PartitionState, Tracker, compaction::Compaction, entries::decode_expiry, moves_log_start,
+    transactions::Transactions,
 };
 use tokio::sync::watch;
 
@@ -59,6 +61,8 @@ pub(crate) struct Committed {
     pub(crate) transactions: Arc<Transactions>,
     /// The archived chunks.
     pub(crate) chain: Arc<Chain>,
+    /// The prefix that a mirror has written.
+    pub(crate) mirrored: Mirrored,
 }
 
 impl Committed {
@@ -68,7 +72,20 @@ impl Committed {
         let log_start_offset = state.log_start_offset();
         let compaction = state.compaction().clone();
         let transactions = state.transactions().clone();
-        Self { end_index, high_watermark, log_start_offset, compaction, transactions, chain: state.chain().clone() }
+        let chain = state.chain().clone();
+        let mirrored = state.mirrored();
+        Self { end_index, high_watermark, log_start_offset, compaction, transactions, chain, mirrored }
+    }
+
+    /// Advances the position past a batch that was appended.
+    fn advance(&mut self, kind: FrameKind, batch: &BatchHeader) {
+        self.high_watermark += u64::from(batch.record_count.unsigned_abs());
+        if kind.is_mirrored() {
+            self.mirrored = Mirrored::ending_with(batch, self.high_watermark);
+        }
+        if moves_log_start(kind, batch) {
+            self.log_start_offset = self.high_watermark;
+        }
     }
 
     /// Returns a test for a segment, given its first log index and offset: true if no retained record is read from this
@@ -167,8 +184,9 @@ impl PartitionMachine {
             match (outcome, &entry.payload) {
                 (Some(Outcome::Appended { base_offset }), EntryPayload::Normal(proposal)) => {
                     assert_eq!(base_offset, committed.high_watermark, "append and apply agree on every offset");
-                    let records = BatchHeader::parse(&proposal.payload).map_or(0, |batch| batch.record_count);
-                    committed.high_watermark += u64::from(records.unsigned_abs());
+                    if let Ok(batch) = BatchHeader::parse(&proposal.payload) {
+                        committed.advance(proposal.kind, &batch);
+                    }
                 }
                 (Some(Outcome::Trimmed { log_start_offset }), _) => committed.log_start_offset = log_start_offset,
                 _ => {}

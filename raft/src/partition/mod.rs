@@ -15,7 +15,7 @@ mod replica;
 mod retention;
 mod transactions;
 
-pub use admission::{AppendError, AppendKind, AppendTicket, Appended};
+pub use admission::{AppendError, AppendKind, AppendTicket, Appended, MirroredEntries};
 pub use archived::{Cut, LogRestore};
 pub use compaction::{CleanerLimits, CompactionStatus, PassError, PassReason, PassSummary};
 pub use holds::PurgeHolds;

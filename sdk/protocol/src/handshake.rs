@@ -24,7 +24,7 @@ pub const VERSION_MIN: u16 = 7;
 /// between nodes, node invitations and self-service password changes; 11, client certificates, idempotency keys and
 /// listing a client's own permissions; 12, topic options and batches with a log-append time; 13, compaction;
 /// 14, transactions; 15, reads of one key and conditions on one key; 16, the archive; 17, self-healing, planned
-/// restores and timelines; 18, the identity of a node, and the arrival times of many records.
+/// restores and timelines; 18, the identity of a node, the arrival times of many records, and mirrors.
 pub const VERSION_MAX: u16 = 18;
 /// The first version with authentication. Older clients are anonymous and have no error codes for missing permissions.
 pub const LOGINS_SINCE: u16 = 9;

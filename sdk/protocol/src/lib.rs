@@ -23,6 +23,8 @@ mod identity;
 mod key_streams;
 mod login;
 mod membership;
+#[doc(hidden)]
+pub mod mirror;
 mod moves;
 mod names;
 mod pace;

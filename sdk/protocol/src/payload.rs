@@ -105,16 +105,19 @@ impl Carrier for QuorateApiRequest {
             Self::Produce { request } | Self::ProduceInTransaction { request: InTransaction { request, .. } } => {
                 mem::take(&mut request.batch).into()
             }
+            Self::AppendMirrored { request } => mem::take(&mut request.batches).into(),
             _ => Payload::default(),
         }
     }
 
     fn put(&mut self, payload: Bytes) -> bool {
-        let (Self::Produce { request } | Self::ProduceInTransaction { request: InTransaction { request, .. } }) = self
-        else {
-            return false;
-        };
-        request.batch = payload;
+        match self {
+            Self::Produce { request } | Self::ProduceInTransaction { request: InTransaction { request, .. } } => {
+                request.batch = payload;
+            }
+            Self::AppendMirrored { request } => request.batches = payload,
+            _ => return false,
+        }
         true
     }
 }

@@ -19,7 +19,7 @@ use crate::{
     RestoreTopicRequest, RestoredTopic, SecurityRequest, SecurityResponse, SparseFetchResponse, TasksResponse,
     TimestampRequest, TopicInfo, TopicOptionsRequest, TopicSelector, TopicsPage, TopicsPageRequest, TopicsRequest,
     TopicsResponse, TransactionOffsets, TransactionRequest, TransactionResponse, TrimRequest, TrimResponse,
-    WithOptions,
+    WithOptions, mirror,
 };
 
 /// Writes the trait that nodes implement, and the tarpc service that hands all calls to it.
@@ -88,6 +88,10 @@ fn no_transactions() -> ApiError {
 
 fn no_archive() -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, "the node does not support archives")
+}
+
+fn no_mirrors() -> ApiError {
+    ApiError::new(ErrorCode::NotUpgraded, "the node does not support mirrors")
 }
 
 fn no_key_streams() -> ApiError {
@@ -366,6 +370,33 @@ service! {
         fn arrival_times(_api, _context, request: crate::ArrivalTimesRequest) -> Vec<Option<i64>> {
             drop(request);
             Err(ApiError::new(ErrorCode::NotUpgraded, "this node does not report arrival times"))
+        }
+        /// Since version 18: the topics that are mirrors. Linearizable.
+        fn mirrors(_api, _context) -> Vec<mirror::MirrorInfo> { Ok(Vec::new()) }
+        /// Since version 18: the state of a partition that is, or was, mirrored. Linearizable.
+        fn mirror_position(_api, _context, partition: PartitionId) -> mirror::MirrorPosition {
+            _ = partition;
+            Err(no_mirrors())
+        }
+        /// Since version 18: appends to a mirror. Returns its log start offset, once a majority of replicas has all.
+        fn append_mirrored(_api, _context, request: mirror::MirroredAppend) -> u64 {
+            drop(request);
+            Err(no_mirrors())
+        }
+        /// Since version 18: reports and reads the progress of a mirror.
+        fn mirror_progress(_api, _context, request: mirror::ProgressRequest) -> mirror::ProgressResponse {
+            drop(request);
+            Err(no_mirrors())
+        }
+        /// Since version 18: copies the offsets of a group in mirrors, unless it has its own.
+        fn copy_offsets(_api, _context, request: mirror::CopyOffsetsRequest) -> Vec<mirror::TargetOffset> {
+            drop(request);
+            Err(no_mirrors())
+        }
+        /// Since version 18: makes all of these mirrors writable, or none. Returns the metadata index of the change.
+        fn promote_mirrors(_api, _context, topics: Vec<mirror::MirrorPromotion>) -> u64 {
+            drop(topics);
+            Err(no_mirrors())
         }
     }
 }

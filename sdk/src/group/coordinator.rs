@@ -61,7 +61,7 @@ impl Client {
     }
 
     /// The topic whose partitions are the coordinators.
-    pub(super) async fn coordinators(&self) -> Result<TopicId, Error> {
+    pub(crate) async fn coordinators(&self) -> Result<TopicId, Error> {
         let topic = self.router().coordinators();
         let looked_up = topic.get_or_try_init(|| {
             let call = self.call("find the group coordinators");

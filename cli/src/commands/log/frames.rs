@@ -60,7 +60,7 @@ impl FrameView {
             offset: frame.offsets.start,
             end_offset: frame.offsets.end,
             leader_time_ms: Some(header.leader_time_ms).filter(|time_ms| *time_ms != 0),
-            records: frame.batch.as_ref().map(|batch| batch.record_count),
+            records: frame.batch.as_ref().filter(|_| header.kind != FrameKind::Skip).map(|batch| batch.record_count),
             producer_id: produced.map(|batch| batch.producer_id),
             producer_epoch: produced.map(|batch| batch.producer_epoch),
             sequence: produced.map(|batch| batch.base_sequence),

@@ -43,6 +43,8 @@ fn kind_name(kind: quorate_log_engine::FrameKind) -> &'static str {
         FrameKind::Marker => "marker",
         FrameKind::Aborts => "aborts",
         FrameKind::Archived => "archived",
+        FrameKind::MirroredBatch => "mirrored_batch",
+        FrameKind::Skip => "skip",
     }
 }
 

@@ -1,6 +1,7 @@
 //! Administrative operations on nodes, topics and producer ids.
 
 pub mod certificates;
+pub mod mirrors;
 pub mod placement;
 pub mod recovery;
 pub mod security;

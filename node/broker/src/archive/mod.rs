@@ -129,7 +129,11 @@ fn archives(joined: &JoinedNode) -> &Archives {
 /// Returns the cluster's own archive.
 fn own_archive(joined: &JoinedNode) -> Result<Archive, String> {
     let unset = || format!("node {} has no archive.url; set it on all nodes, and restart them", joined.identity.node);
-    let format = if joined.metadata.state().tracks_backup().is_ok() { Format::V2 } else { Format::V1 };
+    let format = match joined.metadata.state() {
+        state if state.mirrors().is_ok() => Format::V3,
+        state if state.tracks_backup().is_ok() => Format::V2,
+        _ => Format::V1,
+    };
     Ok(archives(joined).own(joined.identity.cluster).ok_or_else(unset)?.with_format(format))
 }
 

@@ -12,7 +12,7 @@ use quorate_cluster_config::{PartitionId, TopicId, TopicName, limits::OFFSETS_PE
 use quorate_coordinator::Row;
 use quorate_metadata::{BackupChange, MetadataCommand, RestoreRow};
 use quorate_node_cluster::{JoinedNode, every};
-use quorate_protocol::{ApiError, Committer, ErrorCode, RestoredOffsets, coordinator_of, decode};
+use quorate_protocol::{ApiError, CommittedOffset, Committer, ErrorCode, RestoredOffsets, coordinator_of, decode};
 use tokio::time::{Instant, sleep};
 
 use super::{
@@ -32,15 +32,24 @@ const COMMITTED_AT_ONCE: usize = 128;
 /// their topic is not archived.
 pub(super) fn group_rows(snapshot: &Snapshot, encoded: &[u8]) -> Result<Vec<Row>, String> {
     let mut rows: Vec<Row> = decode(encoded).map_err(|error| format!("cannot read the offsets of a group: {error}"))?;
+    let limit = |partition: &PartitionId, committed: &mut CommittedOffset| {
+        let end = snapshot.contents.tracks.get(partition).map(|track| track.end).unwrap_or_default();
+        // Kafka clients may commit negative numbers.
+        if committed.offset.cast_signed() >= 0 && (!snapshot.name.is_whole || end.index == 0) {
+            committed.offset = committed.offset.min(end.offset);
+        }
+    };
     for row in &mut rows {
-        let Row::Offsets { offsets, .. } = row else { continue };
-        for (partition, committed) in offsets {
-            let end = snapshot.contents.tracks.get(partition).map(|track| track.end).unwrap_or_default();
-            // Kafka clients may commit negative numbers.
-            let committed = committed.as_mut().filter(|committed| committed.offset.cast_signed() >= 0);
-            if let Some(committed) = committed.filter(|_| !snapshot.name.is_whole || end.index == 0) {
-                committed.offset = committed.offset.min(end.offset);
+        match row {
+            Row::Offsets { offsets, .. } => {
+                for (partition, committed) in offsets {
+                    committed.iter_mut().for_each(|committed| limit(partition, committed));
+                }
             }
+            Row::CopiedOffsets { offsets, .. } => {
+                offsets.iter_mut().for_each(|(partition, committed)| limit(partition, committed));
+            }
+            _ => {}
         }
     }
     Ok(rows)
@@ -62,8 +71,10 @@ pub(super) fn offsets_of(snapshot: &Snapshot, topic: TopicId) -> Result<Vec<Rest
     let mut all = Vec::new();
     for encoded in snapshot.contents.groups.values() {
         let rows = group_rows(snapshot, encoded)?;
-        let of_group =
-            rows.first().map(|row| RestoredOffsets { group: row.group().clone(), offsets: offsets_in(&rows, topic) });
+        let of_group = rows
+            .first()
+            .and_then(Row::group)
+            .map(|group| RestoredOffsets { group: group.clone(), offsets: offsets_in(&rows, topic) });
         all.extend(of_group.filter(|of_group| !of_group.offsets.is_empty()));
     }
     Ok(all)

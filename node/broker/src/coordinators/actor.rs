@@ -206,8 +206,16 @@ impl Actor {
         if let Err(error) = self.rows.append(group, self.partition, &changes, now_ms).await {
             return Err((error, responses.into_iter().map(|(responder, _)| responder).collect()));
         }
-        let is_offsets =
-            |row: &Row| matches!(row, Row::Offsets { .. } | Row::OffsetNotes { .. } | Row::PendingOffsets { .. });
+        let is_offsets = |row: &Row| {
+            matches!(
+                row,
+                Row::Offsets { .. }
+                    | Row::OffsetNotes { .. }
+                    | Row::PendingOffsets { .. }
+                    | Row::CopiedOffsets { .. }
+                    | Row::MirrorProgress { .. }
+            )
+        };
         let members_changed = !changes.iter().all(is_offsets);
         called.into_iter().for_each(|respond| respond());
         COUNTERS.group_commits.fetch_add(commits, Relaxed);

@@ -11,6 +11,7 @@
 mod actor;
 pub mod committed;
 mod kafka;
+mod mirrors;
 pub(crate) mod rows;
 mod sessions;
 pub(crate) mod topics;

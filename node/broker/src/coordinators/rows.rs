@@ -41,7 +41,7 @@ impl Stored for CoordinatorState {
     }
 
     fn key(row: &Row) -> &str {
-        row.group().as_str()
+        row.group().map_or("", |group| group.as_str())
     }
 }
 

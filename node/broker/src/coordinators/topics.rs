@@ -45,6 +45,10 @@ impl Topics for KnownTopics {
         self.state.was_deleted(topic)
     }
 
+    fn is_mirror(&self, topic: TopicId) -> bool {
+        self.state.topic_options(topic).is_mirror()
+    }
+
     fn recovered_since(&self, metadata_index: u64) -> Vec<Recovered> {
         let new = self.state.recoveries().filter(|row| row.index >= metadata_index);
         let recovered = |row: &RecoveryRow| Recovered {

@@ -8,6 +8,8 @@
 mod admitted;
 mod audit;
 mod condition;
+pub mod mirrored;
+pub(crate) mod read_only;
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
@@ -26,7 +28,7 @@ use quorate_record::{
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 pub use self::admitted::Admitted;
-use self::{admitted::AppendTime, audit::WriteAudit};
+use self::{admitted::AppendTime, audit::WriteAudit, read_only::ReadOnly};
 pub use super::validation::AppendRejection;
 use super::validation::{Keys, Records, TopicRules};
 use crate::{
@@ -38,8 +40,9 @@ use crate::{
     transaction_service::{TransactionService, Writer},
 };
 
-/// The maximum number of records in a batch, in addition to the limit on its size.
-const RECORDS_PER_BATCH_MAX: i32 = 1 << 20;
+/// The limits of a batch in any topic.
+const BATCH_LIMITS: BatchLimits =
+    BatchLimits { batch_bytes_max: limits::BATCH_BYTES_MAX, record_count_max: limits::RECORDS_PER_BATCH_MAX };
 
 /// The timeout for entering a partition's queue, including the wait for earlier batches.
 const ADMISSION_MAX: Duration = Duration::from_secs(1);
@@ -85,6 +88,8 @@ pub struct Checked {
     /// If set, the only term in which the batch may be appended.
     term: Option<u64>,
     transaction: Option<Box<Transaction>>,
+    /// Present if the topic is a mirror, as far as this node knows.
+    read_only: Option<Box<ReadOnly>>,
     audit: WriteAudit,
 }
 
@@ -172,12 +177,10 @@ fn check_batch(
 ) -> Result<Checked, AppendRejection> {
     let partition = PartitionId { topic: request.topic, index: request.partition };
     let replica = find_leader(joined, partition)?;
-    let batch_limits =
-        BatchLimits { batch_bytes_max: limits::BATCH_BYTES_MAX, record_count_max: RECORDS_PER_BATCH_MAX };
     let header = match author {
-        Author::Sdk(_) | Author::Keyed(_) => validate(&request.batch, &batch_limits),
-        Author::Kafka(_) if transaction.is_some() => validate_transactional(&request.batch, &batch_limits),
-        Author::Kafka(_) => validate_of_kafka(&request.batch, &batch_limits),
+        Author::Sdk(_) | Author::Keyed(_) => validate(&request.batch, &BATCH_LIMITS),
+        Author::Kafka(_) if transaction.is_some() => validate_transactional(&request.batch, &BATCH_LIMITS),
+        Author::Kafka(_) => validate_of_kafka(&request.batch, &BATCH_LIMITS),
     };
     let header = header.map_err(AppendRejection::Batch)?;
     if transaction.is_some()
@@ -193,29 +196,8 @@ fn check_batch(
         Author::Sdk(version) if is_key(header.producer_id) => Author::Keyed(check_keys(joined, version)?),
         author => author,
     };
-    if joined.space.is_low() {
-        let message = format!(
-            "node {} has {} bytes left on its disk and reserves {}; free disk space on it, or trim topics",
-            joined.identity.node,
-            joined.space.available(),
-            joined.space.reserve()
-        );
-        return Err(ApiError::new(ErrorCode::DiskFull, message).into());
-    }
-    check_followers(joined, partition)?;
     let size = request.batch.len();
-    let memory = match claimed {
-        Some(claimed) => claimed.split(size),
-        None => session.append_budget().try_claim(size),
-    };
-    let memory = memory.ok_or_else(|| {
-        let message = format!(
-            "node {} has too many appends in flight for its limit of {} bytes; try again",
-            joined.identity.node, joined.config.limits.append_bytes_in_flight
-        );
-        ApiError::new(ErrorCode::Overloaded, message)
-    })?;
-    joined.space.take(size as u64);
+    let memory = reserve(joined, session, partition, size, claimed)?;
     let rules = TopicRules::of(&joined.metadata.state(), partition.topic);
     let arrived = Instant::now();
     Ok(Checked {
@@ -234,8 +216,42 @@ fn check_batch(
         background: joined.replicas.environment().engine.background().clone(),
         term: None,
         transaction,
+        read_only: rules.is_mirror.then(|| ReadOnly::new(joined, session, partition.topic)),
         audit: WriteAudit::new(&session.access, partition.topic, || joined.metadata.state()),
     })
+}
+
+/// Reserves disk space and memory for batches, the latter from `claimed` if given and otherwise from the client's budget.
+fn reserve(
+    joined: &JoinedNode,
+    session: &ClientSession,
+    partition: PartitionId,
+    size: usize,
+    claimed: Option<&mut Claim>,
+) -> Result<Claim, ApiError> {
+    if joined.space.is_low() {
+        let message = format!(
+            "node {} has {} bytes left on its disk and reserves {}; free disk space on it, or trim topics",
+            joined.identity.node,
+            joined.space.available(),
+            joined.space.reserve()
+        );
+        return Err(ApiError::new(ErrorCode::DiskFull, message));
+    }
+    check_followers(joined, partition)?;
+    let memory = match claimed {
+        Some(claimed) => claimed.split(size),
+        None => session.append_budget().try_claim(size),
+    };
+    let memory = memory.ok_or_else(|| {
+        let message = format!(
+            "node {} has too many appends in flight for its limit of {} bytes; try again",
+            joined.identity.node, joined.config.limits.append_bytes_in_flight
+        );
+        ApiError::new(ErrorCode::Overloaded, message)
+    })?;
+    joined.space.take(size as u64);
+    Ok(memory)
 }
 
 /// Checks that a client with this protocol version may append batches with idempotency keys.
@@ -404,6 +420,10 @@ impl Checked {
     /// Checks the batch against the limits of readers and the options of the topic. Restarts the admission timeout
     /// after a wait for decompression.
     async fn validate(&self, admit_until: &mut Instant) -> Result<Keys, AppendRejection> {
+        if let Some(read_only) = &self.read_only {
+            Box::pin(read_only.check_promoted()).await?;
+            *admit_until = Instant::now() + ADMISSION_MAX;
+        }
         let batch = self.request.batch.clone();
         self.rules.check_size(batch.len())?;
         let placement = self.rules.indexed_partitions.map(|partitions| (self.partition.index, partitions));

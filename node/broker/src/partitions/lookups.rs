@@ -163,7 +163,8 @@ pub async fn arrival_times(
 fn arrivals_in(batches: &[Frame], offsets: &[u64]) -> Vec<Option<i64>> {
     let arrival = |offset: &u64| {
         let batch = batches.get(batches.partition_point(|batch| batch.next_offset <= *offset))?;
-        let is_inside = batch.stamp.is_some_and(|stamp| stamp.base_offset <= *offset);
+        let is_inside = batch.kind != quorate_log_engine::FrameKind::Skip
+            && batch.stamp.is_some_and(|stamp| stamp.base_offset <= *offset);
         Some((is_inside && batch.leader_time_ms != 0).then_some(batch.leader_time_ms))
     };
     offsets.iter().map_while(arrival).collect()

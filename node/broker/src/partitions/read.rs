@@ -11,7 +11,7 @@ use futures::{
     future::{BoxFuture, Shared},
 };
 use quorate_cluster_config::PartitionId;
-use quorate_log_engine::{Frame, FrameKind};
+use quorate_log_engine::Frame;
 use quorate_node_cluster::JoinedNode;
 use quorate_protocol::{
     APPEND_TIMES_SINCE, ApiError, CompactedRange, ErrorCode, Isolation, ServeFrom, TRANSACTIONS_SINCE,
@@ -305,16 +305,15 @@ impl PartitionReader {
     /// Keeps the batches before the first one of a transaction, if the client cannot read that. Returns true if there
     /// is one.
     fn cut_at_transaction(&self, frames: &mut Vec<Frame>) -> bool {
-        let is_unreadable = |frame: &Frame| {
-            frame.kind.is_transactional() || frame.kind == FrameKind::Marker || is_transactional(&frame.payload)
-        };
+        let is_unreadable =
+            |frame: &Frame| frame.kind.is_transactional() || frame.kind.is_gap() || is_transactional(&frame.payload);
         let first = if self.has_transactions { None } else { frames.iter().position(is_unreadable) };
         first.inspect(|first| frames.truncate(*first)).is_some()
     }
 
     fn needs_upgrade(&self) -> ApiError {
         let message = format!(
-            "partition {} has a transaction at offset {}, which this client cannot read; upgrade the client",
+            "partition {} has a transaction or a gap at offset {}, which this client cannot read; upgrade the client",
             self.id.index, self.offset
         );
         ApiError::new(ErrorCode::InvalidRequest, message)

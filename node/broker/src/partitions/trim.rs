@@ -60,7 +60,9 @@ async fn trim_partition(
     }
     let state = joined.metadata.state();
     if let Some(topic) = state.topic(id.topic) {
-        let checked = state.topic_options(id.topic).check_unprotected(&topic.name, "trim it");
+        let options = state.topic_options(id.topic);
+        let checked = options.check_unprotected(&topic.name, "trim it");
+        let checked = checked.and_then(|()| options.check_not_mirror(&topic.name, "trim it"));
         checked.map_err(|message| ApiError::new(ErrorCode::InvalidRequest, message))?;
     }
     if trimmable == Trimmable::WithRetention && !state.topic_options(id.topic).has_retention() {

@@ -38,6 +38,8 @@ pub enum AppendRejection {
     NoKey(Vec<i32>),
     /// The topic has a key index, and a key belongs to another partition. The text explains it.
     MisplacedKey(String),
+    /// The topic is a mirror. The text explains it.
+    ReadOnly(String),
     /// The coordinator of its transaction has rejected it.
     Transaction(TransactionRefusal),
     /// Any other error.
@@ -60,9 +62,9 @@ impl From<AppendRejection> for ApiError {
     fn from(rejection: AppendRejection) -> Self {
         match rejection {
             AppendRejection::Batch(error) => crate::errors::of_batch(&error),
-            AppendRejection::Timestamp(message) | AppendRejection::MisplacedKey(message) => {
-                Self::new(ErrorCode::InvalidRequest, message)
-            }
+            AppendRejection::Timestamp(message)
+            | AppendRejection::MisplacedKey(message)
+            | AppendRejection::ReadOnly(message) => Self::new(ErrorCode::InvalidRequest, message),
             AppendRejection::NoKey(positions) => {
                 let message = format!(
                     "the record batch was rejected: record {} has no key, but the topic is compacted; give every \
@@ -81,6 +83,7 @@ impl From<AppendRejection> for ApiError {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TopicRules {
     batch_bytes_max: usize,
+    pub(super) is_mirror: bool,
     pub(super) has_append_times: bool,
     pub(super) requires_keys: bool,
     /// The partition count, if the topic has a key index.
@@ -96,6 +99,7 @@ impl TopicRules {
         Self {
             indexed_partitions: indexed.map(|topic| topic.config.partitions),
             batch_bytes_max: options.max_message_bytes().map_or(BATCH_BYTES_MAX, |bytes| bytes as usize),
+            is_mirror: options.is_mirror(),
             has_append_times: options.log_append_time(),
             requires_keys: options.is_compacted(),
             before_max: options.timestamp_before_max(),
@@ -273,6 +277,7 @@ mod tests {
     const NOW: i64 = 1_000_000;
     const BOUNDED: TopicRules = TopicRules {
         batch_bytes_max: 100,
+        is_mirror: false,
         has_append_times: false,
         indexed_partitions: None,
         requires_keys: false,

@@ -95,6 +95,7 @@ pub fn described(state: &MetadataState, command: &MetadataCommand) -> Option<Des
         | MetadataCommand::Backup(BackupChange::RestoreTopic { source, topic, .. }) => {
             Some(("topic.restore", format!("topic:{}", topic.name), format!("topic_id={} round={:x}", topic.id, source.round)))
         }
+        MetadataCommand::PromoteMirrors { topics } => Some(of_promotion(topics)),
         MetadataCommand::Heal(change) => Some(of_healing(change)),
         MetadataCommand::ReleasePins => plain("cluster.unpin", "cluster".to_owned()),
         MetadataCommand::DeleteTopic { name, .. } => plain("topic.delete", format!("topic:{name}")),
@@ -141,6 +142,13 @@ pub fn described(state: &MetadataState, command: &MetadataCommand) -> Option<Des
         | MetadataCommand::As { .. }
         | MetadataCommand::ForgetRecords { .. } => None,
     }
+}
+
+fn of_promotion(topics: &[quorate_metadata::Promotion]) -> Description {
+    let forced = if topics.iter().any(|topic| topic.forked_at.is_some()) { "forced " } else { "" };
+    let names: Vec<_> = topics.iter().map(|topic| topic.name.to_string()).collect();
+    let resource = if let [name] = &names[..] { format!("topic:{name}") } else { "cluster".to_owned() };
+    ("mirror.promote", resource, format!("{forced}topics={}", names.join(",")))
 }
 
 fn of_healing(change: &HealingChange) -> Description {

@@ -70,7 +70,8 @@ async fn retain_one(joined: &JoinedNode, replica: &PartitionReplica, is_current:
     // A replica that was restarted has the segment size with which it was created.
     limit_segments(&state, replica);
     // Without limits, the call still stops sealing by age, and gives up ranges that an unsafe recovery has lost.
-    let retention = match state.topic_options(topic.id).has_retention() {
+    let options = state.topic_options(topic.id);
+    let retention = match options.has_retention() && !options.follows_source_retention() {
         true => Retention { time: topic.config.retention_time, bytes: topic.config.retention_bytes },
         false => Retention { time: None, bytes: None },
     };

@@ -60,6 +60,7 @@ impl From<AppendRejection> for KafkaError {
             AppendRejection::Batch(BatchError::UnsupportedCompression { .. }) => {
                 Some(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE)
             }
+            AppendRejection::ReadOnly(_) => Some(ErrorCode::POLICY_VIOLATION),
             AppendRejection::Timestamp(_) => Some(ErrorCode::INVALID_TIMESTAMP),
             AppendRejection::NoKey(_) | AppendRejection::MisplacedKey(_) => Some(ErrorCode::INVALID_RECORD),
             AppendRejection::Transaction(TransactionRefusal::Busy | TransactionRefusal::StaleConnection) => {

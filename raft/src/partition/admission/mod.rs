@@ -3,16 +3,19 @@
 //! * `append.rs`: the kinds of append, and the steps up to the proposal.
 //! * `retries.rs`: the responses that need no entry, for duplicates and for batches that are certain to be rejected.
 //! * `sequences.rs`: the sequence numbers of Kafka's idempotent producers.
+//! * `mirrored.rs`: the entries of mirrored topics, which have their offsets already.
 //! * `expiry.rs`: frees slots in the producer table.
 //!
 //! The outcome of a batch that gets an entry is not decided here, but by `quorate-partition-state` on every replica.
 
 mod append;
 mod expiry;
+mod mirrored;
 mod retries;
 mod sequences;
 
 pub use append::{AppendError, AppendKind, AppendTicket, Appended};
+pub use mirrored::MirroredEntries;
 
 use crate::types::Queue;
 

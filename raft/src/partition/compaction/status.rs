@@ -121,7 +121,10 @@ impl PartitionReplica {
     }
 
     /// Returns the leader time of the first committed record at or after `offset`.
-    pub(in crate::partition) async fn leader_time_from(&self, offset: u64) -> Result<Option<i64>, FetchError> {
+    ///
+    /// # Errors
+    /// If the log cannot be read there.
+    pub async fn leader_time_from(&self, offset: u64) -> Result<Option<i64>, FetchError> {
         let key = (self.machine.now().compaction.generation, offset);
         if let Some((_, time_ms)) = self.cleaner.lock().times.iter().find(|(cached, _)| *cached == key) {
             return Ok(Some(*time_ms));

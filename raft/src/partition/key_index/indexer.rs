@@ -5,7 +5,7 @@ use std::{io, sync::Arc};
 use bytes::Bytes;
 use quorate_cluster_config::{GroupId, ReplicaId};
 use quorate_key_index::{Addition, IndexFile, KeyIndex, KeyIndexes, Row};
-use quorate_log_engine::Frame;
+use quorate_log_engine::{Frame, FrameKind};
 use quorate_record::{BatchHeader, Codec, for_each_key, partition_of_key};
 use tokio::sync::Mutex;
 
@@ -104,7 +104,8 @@ pub(in crate::partition) fn for_each_key_of(frame: &Frame, mut visit: impl FnMut
 
 /// As [`for_each_key_of`], and also passes whether the record is a tombstone.
 fn for_each_keyed_record(frame: &Frame, mut visit: impl FnMut(u64, &[u8], bool)) {
-    let Some((stamp, header)) = frame.stamp.zip(BatchHeader::parse(&frame.payload).ok()) else { return };
+    let stamp = frame.stamp.filter(|_| frame.kind != FrameKind::Skip);
+    let Some((stamp, header)) = stamp.zip(BatchHeader::parse(&frame.payload).ok()) else { return };
     drop(for_each_key(&frame.payload, |offset, key, is_tombstone| {
         if let Some(key) = key {
             visit(stamp.base_offset + offset.abs_diff(header.base_offset), key, is_tombstone);

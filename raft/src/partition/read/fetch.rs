@@ -62,7 +62,7 @@ pub struct CompactedRange {
 
 impl PartitionReplica {
     /// Committed batches from the first one with a record at or after `offset` on, at most `bytes_max` bytes beyond the
-    /// first, as frames. They include markers, and open and aborted transactions. Reads from the disk run off the async
+    /// first, as frames. They include markers, skips, and open and aborted transactions. Reads from the disk run off the async
     /// threads.
     ///
     /// # Errors

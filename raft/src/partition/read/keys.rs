@@ -8,7 +8,7 @@ use std::{ops::Range, sync::Arc};
 use bytes::Bytes;
 use futures::future::try_join_all;
 use quorate_key_index::{KeyHash, KeyIndex, Row, Search};
-use quorate_log_engine::{Frame, FrameKind};
+use quorate_log_engine::Frame;
 use quorate_record::retain_records;
 
 use crate::{
@@ -170,7 +170,7 @@ impl PartitionReplica {
             let end = compacted.map(|range| range.end).or(frames.last().map(|last| last.next_offset));
             let end = end.ok_or(FetchError::Missing(from))?;
             let aborted = self.aborted_among(committed, &frames, from).await?;
-            frames.retain(|frame| frame.kind != FrameKind::Marker && !aborted.contain(frame));
+            frames.retain(|frame| !frame.kind.is_gap() && !aborted.contain(frame));
             while let Some(first) = frames.first() {
                 let is_open = committed.is_open(first);
                 let start = first.stamp.map_or(from, |stamp| stamp.base_offset.max(from));

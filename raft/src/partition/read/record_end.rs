@@ -3,8 +3,6 @@
 
 use std::ops::Range;
 
-use quorate_log_engine::FrameKind;
-
 use crate::{
     cold_reads::FetchError,
     partition::{PartitionReplica, machine::Committed},
@@ -57,12 +55,11 @@ impl PartitionReplica {
         Ok(last_run.map_or(committed.log_start_offset, |run| run.contents.end))
     }
 
-    /// Returns the first offset of the original batch that holds `offset`, if it is a marker or was aborted.
+    /// Returns the first offset of the original batch that holds `offset`, if it is a gap or was aborted.
     async fn hidden_from(&self, committed: &Committed, offset: u64) -> Result<Option<u64>, FetchError> {
         let frames = self.read_originals(committed, offset, 1).await?;
         let frame = frames.first().ok_or(FetchError::Missing(offset))?;
-        let is_hidden =
-            frame.kind == FrameKind::Marker || self.aborted_among(committed, &frames, offset).await?.contain(frame);
+        let is_hidden = frame.kind.is_gap() || self.aborted_among(committed, &frames, offset).await?.contain(frame);
         Ok(frame.stamp.filter(|_| is_hidden).map(|stamp| stamp.base_offset))
     }
 }

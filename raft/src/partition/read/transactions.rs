@@ -1,9 +1,9 @@
-//! Reads that leave out markers and, for readers of committed records, open and aborted transactions.
+//! Reads that leave out markers, skips and, for readers of committed records, open and aborted transactions.
 
 use std::{collections::HashMap, ops::Range};
 
 use quorate_archive::Seek;
-use quorate_log_engine::{Frame, FrameKind};
+use quorate_log_engine::Frame;
 use quorate_partition_state::transactions::{Aborted, decode_aborts};
 
 use super::fetch::{epoch_of, release_surplus};
@@ -40,12 +40,12 @@ fn transactional_offsets(frames: &[Frame]) -> Option<Range<u64>> {
 }
 
 impl Fetched {
-    /// Leaves out markers and the batches that are `hidden`, and reports the gaps.
+    /// Leaves out markers, skips and the batches that are `hidden`, and reports the gaps.
     fn without(mut self, hidden: impl Fn(&Frame) -> bool) -> Self {
         let Some(end) = self.frames.last().map(|last| last.next_offset) else { return self };
         let count = self.frames.len();
         let read_bytes = self.frames.iter().map(|frame| frame.payload.len()).sum();
-        self.frames.retain(|frame| frame.kind != FrameKind::Marker && !hidden(frame));
+        self.frames.retain(|frame| !frame.kind.is_gap() && !hidden(frame));
         if self.frames.len() < count {
             self.compacted.get_or_insert(CompactedRange { end, clean_to: 0, dropped_to: 0 });
             release_surplus(self.frames.iter_mut().map(|frame| &mut frame.payload), read_bytes);
@@ -180,8 +180,7 @@ impl Committed {
                 end = end.min(read.start);
             }
         }
-        let is_shown =
-            |frame: &&Frame| frame.next_offset <= end && frame.kind != FrameKind::Marker && !aborted.contain(frame);
+        let is_shown = |frame: &&Frame| frame.next_offset <= end && !frame.kind.is_gap() && !aborted.contain(frame);
         frames.truncate(frames.iter().take_while(is_shown).count());
     }
 }
