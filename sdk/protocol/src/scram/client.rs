@@ -34,6 +34,13 @@ impl ScramClient {
         Self::with_nonce(hash, name, secret, binding, nonce())
     }
 
+    /// Begins a login to a server that is not a node, without channel binding. The password may be any text, which is
+    /// used as UTF-8 without normalization, as in Kafka.
+    #[must_use]
+    pub fn external(hash: ScramHash, name: &str, password: &str) -> Self {
+        Self::new(hash, name, Secret::unchecked(password), None)
+    }
+
     pub(super) fn with_nonce(
         hash: ScramHash,
         name: &str,

@@ -49,6 +49,11 @@ impl Secret {
         Ok(Self(text))
     }
 
+    /// Wraps the password of another system, which has its own rules.
+    pub(super) fn unchecked(text: &str) -> Self {
+        Self(Zeroizing::new(text.to_owned()))
+    }
+
     /// Generates a secret with 256 random bits, encoded as letters, digits, `-` and `_`.
     #[must_use]
     pub fn generate() -> Self {

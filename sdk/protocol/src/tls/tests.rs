@@ -318,3 +318,38 @@ fn a_pair_of_files_is_refused_unless_it_belongs_together() {
     assert_eq!(read(&certificate, &certificate), Err(CertificateProblem::NoKey));
     assert_eq!(read(&certificate[..certificate.len() / 2], &key(&one)), Err(CertificateProblem::NoCertificate));
 }
+
+#[tokio::test]
+async fn an_external_server_passes_only_the_checks_that_its_certificate_meets() {
+    let authority = Authority::new("ours");
+    let own = authority.sign(&["node1.example"]);
+    let store = |der: &[u8]| {
+        let mut store = TrustStore::default();
+        store.add_pem(pem::encode(&pem::Pem::new("CERTIFICATE", der)).as_bytes()).unwrap();
+        store
+    };
+    let ours = store(&authority.certificate);
+    let theirs = store(&Authority::new("theirs").certificate);
+    let itself = store(own.chain().next().unwrap());
+    let server = server(Some(own));
+    for (check, host, problem) in [
+        (ServerCheck::IssuerAndName(ours.clone()), "node1.example:1", None),
+        (ServerCheck::IssuerAndName(ours.clone()), "other.example:1", Some("alternative names")),
+        (ServerCheck::IssuerAndName(theirs.clone()), "node1.example:1", Some("trusted CA")),
+        (ServerCheck::IssuerAndName(itself.clone()), "node1.example:1", None),
+        (ServerCheck::IssuerAndName(itself), "other.example:1", Some("alternative names")),
+        (ServerCheck::Issuer(ours), "other.example:1", None),
+        (ServerCheck::Issuer(theirs), "node1.example:1", Some("trusted CA")),
+        (ServerCheck::None, "other.example:1", None),
+    ] {
+        let (near, far) = duplex(1 << 16);
+        let client = ExternalTls::new(check, None).unwrap();
+        let address = Address::parse(host).unwrap();
+        let (connected, _) = tokio::join!(client.connect(&address, near), server.accept(far));
+        match (connected, problem) {
+            (Ok(_), None) => {}
+            (Err(error), Some(problem)) => assert!(error.to_string().contains(problem), "{error}"),
+            (connected, _) => panic!("{host}: expected {problem:?}, found {:?}", connected.err()),
+        }
+    }
+}
