@@ -111,6 +111,11 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     ("quorate-coordinator", &["quorate-protocol", "quorate-cluster-config"]),
     ("quorate-kafka-protocol", &[]),
+    ("quorate-kafka-client", &["quorate-kafka-protocol", "quorate-protocol", "quorate-cluster-config"]),
+    (
+        "quorate-fake-kafka",
+        &["quorate-kafka-client", "quorate-kafka-protocol", "quorate-record", "quorate-cluster-config"],
+    ),
     // Uses the log engine only for `quorate log inspect`, which reads the files of a node that may be down.
     ("quorate-cli", &["quorate", "quorate-views", "quorate-log-engine", "quorate-cluster-config"]),
     ("quorate-cookbook", &["quorate", "quorate-testing"]),
