@@ -116,8 +116,19 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "quorate-fake-kafka",
         &["quorate-kafka-client", "quorate-kafka-protocol", "quorate-record", "quorate-cluster-config"],
     ),
+    ("quorate-mirror", &["quorate", "quorate-kafka-client", "quorate-record"]),
     // Uses the log engine only for `quorate log inspect`, which reads the files of a node that may be down.
-    ("quorate-cli", &["quorate", "quorate-views", "quorate-log-engine", "quorate-cluster-config"]),
+    (
+        "quorate-cli",
+        &[
+            "quorate",
+            "quorate-views",
+            "quorate-mirror",
+            "quorate-kafka-client",
+            "quorate-log-engine",
+            "quorate-cluster-config",
+        ],
+    ),
     ("quorate-cookbook", &["quorate", "quorate-testing"]),
     ("quorate-released", &[]),
     ("quorate-released-8424bcc", &[]),
@@ -129,6 +140,9 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "quorate-chaos-tests",
         &[
+            "quorate-mirror",
+            "quorate-kafka-client",
+            "quorate-fake-kafka",
             "quorate",
             "quorate-testing",
             "quorate-node",

@@ -1,6 +1,10 @@
 //! The public operations of the client.
 
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    sync::Arc,
+};
 
 use quorate_cluster_config::Address;
 
@@ -109,7 +113,12 @@ impl KafkaClient {
 
     /// Returns a group's committed offsets, ordered by partition. See [`Error::is_unstable`].
     pub async fn group_offsets(&self, group: &str) -> Result<Vec<GroupOffset>, Error> {
-        self.0.groups.offsets(group).await
+        self.0.groups.offsets(group, None).await
+    }
+
+    /// Like [`group_offsets`](Self::group_offsets), but ignores other topics, and the transactions that are open there.
+    pub async fn group_offsets_in(&self, group: &str, topics: &BTreeSet<String>) -> Result<Vec<GroupOffset>, Error> {
+        self.0.groups.offsets(group, Some(topics)).await
     }
 
     /// Returns a group's members. A group that does not exist has none.

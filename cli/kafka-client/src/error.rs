@@ -16,7 +16,9 @@ pub enum Error {
     #[error("the source has no address: specify one of its brokers")]
     NoAddress,
     /// A connection could not be opened, or broke.
-    #[error("no connection to broker {address}: {reason}; check that it is running, its address and security.protocol")]
+    #[error(
+        "no connection to source broker {address}: {reason}; check that it is running, its address and security.protocol"
+    )]
     Network {
         /// The broker.
         address: Address,
@@ -24,13 +26,13 @@ pub enum Error {
         reason: String,
     },
     /// A broker did not respond in time.
-    #[error("broker {address} did not respond in time; check that it is running and reachable")]
+    #[error("source broker {address} did not respond in time; check that it is running and reachable")]
     Timeout {
         /// The broker.
         address: Address,
     },
     /// The TLS handshake failed.
-    #[error("no TLS connection to broker {address}: {reason}; check security.protocol and the ssl.* properties")]
+    #[error("no TLS connection to source broker {address}: {reason}; check security.protocol and the ssl.* properties")]
     Tls {
         /// The broker.
         address: Address,
@@ -38,7 +40,7 @@ pub enum Error {
         reason: String,
     },
     /// The SASL login failed.
-    #[error("cannot log in to broker {address}: {reason}; check security.protocol and the sasl.* properties")]
+    #[error("cannot log in to source broker {address}: {reason}; check security.protocol and the sasl.* properties")]
     Login {
         /// The broker.
         address: Address,
@@ -46,7 +48,7 @@ pub enum Error {
         reason: String,
     },
     /// A broker supports no suitable version of a request.
-    #[error("broker {address} supports no usable version of {api}: the source must be Kafka 2.3 or later")]
+    #[error("source broker {address} supports no usable version of {api}: the source must be Kafka 2.3 or later")]
     Unsupported {
         /// The broker.
         address: Address,
@@ -54,7 +56,9 @@ pub enum Error {
         api: String,
     },
     /// A response violates the protocol.
-    #[error("broker {address} sent an invalid response: {reason}; check that this is the address of a Kafka listener")]
+    #[error(
+        "source broker {address} sent an invalid response: {reason}; check that this is the address of a Kafka listener"
+    )]
     Malformed {
         /// The broker.
         address: Address,
@@ -62,7 +66,9 @@ pub enum Error {
         reason: String,
     },
     /// An address from earlier metadata now belongs to another cluster.
-    #[error("broker {address} belongs to cluster {found}, not {expected}; check the source's advertised listeners")]
+    #[error(
+        "source broker {address} belongs to cluster {found}, not {expected}; check the source's advertised listeners"
+    )]
     OtherCluster {
         /// The broker.
         address: Address,

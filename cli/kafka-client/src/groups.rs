@@ -59,8 +59,12 @@ impl Groups {
         Ok(response.groups.into_iter().map(|group| group.group_id).collect())
     }
 
-    pub(crate) async fn offsets(&self, group: &str) -> Result<Vec<GroupOffset>, Error> {
-        self.at_coordinator(group, |coordinator| self.offsets_at(coordinator, group)).await
+    pub(crate) async fn offsets(
+        &self,
+        group: &str,
+        topics: Option<&BTreeSet<String>>,
+    ) -> Result<Vec<GroupOffset>, Error> {
+        self.at_coordinator(group, |coordinator| self.offsets_at(coordinator, group, topics)).await
     }
 
     pub(crate) async fn members(&self, group: &str) -> Result<Members, Error> {
@@ -116,7 +120,12 @@ impl Groups {
         Ok(coordinator)
     }
 
-    async fn offsets_at(&self, coordinator: Endpoint, group: &str) -> Result<Vec<GroupOffset>, Error> {
+    async fn offsets_at(
+        &self,
+        coordinator: Endpoint,
+        group: &str,
+        wanted: Option<&BTreeSet<String>>,
+    ) -> Result<Vec<GroupOffset>, Error> {
         let groups = vec![OffsetFetchRequestGroup { group_id: group.into(), ..Default::default() }];
         let request = OffsetFetchRequest { group_id: group.into(), topics: None, groups, require_stable: true };
         let mut response = self.brokers.pool.send(&coordinator, &request).await?;
@@ -131,7 +140,7 @@ impl Groups {
         let subject = format!("the offsets of group {group}");
         check(code, &subject)?;
         let mut offsets = Vec::new();
-        for topic in topics {
+        for topic in topics.into_iter().filter(|topic| wanted.is_none_or(|wanted| wanted.contains(&topic.name))) {
             for found in topic.partitions {
                 match check(found.error_code, &subject) {
                     Err(error) if error.is_unknown_topic() => continue,

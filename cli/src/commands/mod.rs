@@ -13,6 +13,7 @@ mod group;
 mod local;
 mod log;
 mod man;
+mod mirror;
 mod node;
 mod pipe;
 mod produce;
@@ -61,6 +62,9 @@ pub(crate) enum Command {
     /// Back up the cluster continuously, and check the backup
     #[command(subcommand)]
     Archive(archive::ArchiveCommand),
+    /// Copy topics and consumer groups from Kafka or another cluster, with their offsets
+    #[command(subcommand)]
+    Mirror(mirror::MirrorCommand),
     /// Create, list, describe and delete users, and change their passwords
     #[command(subcommand)]
     User(user::UserCommand),
@@ -128,6 +132,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
             Command::Produce(args) => produce::run(&context, args).await,
             Command::Consume(args) => consume::run(&context, args).await,
             Command::Archive(command) => archive::run(&context, command).await,
+            Command::Mirror(command) => mirror::run(&context, command).await,
             Command::Pipe(args) => pipe::run(&context, args).await,
             Command::Get(args) => get::run(&context, args).await,
             Command::Table(args) => table::run(&context, args).await,

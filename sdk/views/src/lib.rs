@@ -12,6 +12,7 @@ mod group;
 mod health;
 mod lag;
 mod leaders;
+mod mirror;
 mod misread;
 mod newest;
 mod node;
@@ -43,6 +44,7 @@ pub use group::{
 pub use health::{ConditionView, Health, LastResort, Trouble};
 pub use lag::RetainedOffsets;
 pub use leaders::{check_leaders, drop_leaders_without_majority};
+pub use mirror::{MirrorPartitionView, MirrorView};
 pub use misread::Misread;
 pub use newest::{NewestError, Stamps, last_records, newest_records};
 pub use node::{AddedView, DrainedView, KeptView, NodeView, RemovedView};

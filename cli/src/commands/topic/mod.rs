@@ -15,6 +15,7 @@ mod trim;
 
 use clap::Subcommand;
 
+pub(super) use self::options::assignment;
 use crate::context::Context;
 use crate::error::Failure;
 

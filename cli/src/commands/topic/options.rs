@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate::topic_options::{
-    CLEANUP_POLICY, INDEX_KEYS, PROTECTED, REMOTE_STORAGE_ENABLE, RETENTION_BYTES, RETENTION_MS,
+    CLEANUP_POLICY, INDEX_KEYS, MIRROR_SOURCE, PROTECTED, REMOTE_STORAGE_ENABLE, RETENTION_BYTES, RETENTION_MS,
 };
 use quorate::{TopicInfo, TopicName, TopicOptionChanges, TopicOptions};
 
@@ -12,7 +12,7 @@ use crate::error::{Failure, note, warn};
 use crate::output::Format;
 
 /// Parses `NAME=VALUE`.
-pub(super) fn assignment(text: &str) -> Result<(String, String), String> {
+pub(crate) fn assignment(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE, such as max.message.bytes=1048576")?;
     Ok((name.trim().to_owned(), value.to_owned()))
 }
@@ -50,6 +50,7 @@ pub(super) fn policy_suffix(options: &BTreeMap<String, String>) -> String {
         + flag(INDEX_KEYS, ", indexed by key")
         + flag(PROTECTED, ", protected")
         + flag(REMOTE_STORAGE_ENABLE, ", tiered")
+        + if options.contains_key(MIRROR_SOURCE) { ", a read-only mirror" } else { "" }
 }
 
 /// The retention flags that a command was given.

@@ -1,0 +1,33 @@
+//! The errors of a whole command. Those of single partitions are in `partition/interruption.rs`.
+
+/// The reason why a copier could not start, or a promotion has failed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum MirrorError {
+    /// A request to the source has failed.
+    #[error(transparent)]
+    Source(#[from] quorate_kafka_client::Error),
+    /// A request to the target has failed.
+    #[error(transparent)]
+    Target(#[from] quorate::Error),
+    /// No selected topic can be copied or promoted. The text says why.
+    #[error("{0}")]
+    NoTopics(String),
+    /// A check before the promotion has failed.
+    #[error("nothing was promoted: {0}")]
+    NotReady(String),
+    /// The topics are promoted, but the source may have records or offsets that they lack.
+    #[error("the topics are promoted, but {0}")]
+    Incomplete(String),
+}
+
+/// Joins the first few items, and counts the others.
+pub(crate) fn listed(items: impl IntoIterator<Item = impl ToString>) -> String {
+    const SHOWN_MAX: usize = 10;
+    let mut items = items.into_iter();
+    let shown: Vec<String> = items.by_ref().take(SHOWN_MAX).map(|item| item.to_string()).collect();
+    match items.count() {
+        0 => shown.join(", "),
+        more => format!("{}, and {more} more", shown.join(", ")),
+    }
+}

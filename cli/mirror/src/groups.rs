@@ -1,0 +1,185 @@
+//! Copies the committed offsets of consumer groups.
+//!
+//! Invariant: a copied offset exceeds neither its original nor the end of the partition in the target. Each write is
+//! conditional on what the target had before the source was read, so a delayed one never replaces a newer one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::{StreamExt, stream};
+use quorate::{
+    CommittedOffset, Name, PartitionId, TopicId, limits,
+    mirror::{CopyOutcome, OffsetCopy},
+};
+use quorate_kafka_client::GroupOffset;
+
+use crate::{Mirror, MirrorError, REQUESTS_IN_FLIGHT_MAX, identity::SourceId};
+
+/// The selected groups of the source.
+#[derive(Debug, Default)]
+pub(crate) struct SourceGroups {
+    /// All of them.
+    pub(crate) names: Vec<Name>,
+    /// Their offsets in the selected topics, if they have any.
+    pub(crate) offsets: BTreeMap<Name, Vec<GroupOffset>>,
+    pub(crate) failures: Vec<GroupFailure>,
+}
+
+/// A group whose offsets were not copied.
+#[derive(Debug, thiserror::Error)]
+#[error("group {group}: {reason}")]
+pub(crate) struct GroupFailure {
+    group: String,
+    reason: String,
+    /// True if the next attempt may succeed.
+    pub(crate) is_transient: bool,
+}
+
+/// A mirror into which offsets are copied.
+#[derive(Debug)]
+pub(crate) struct Destination {
+    pub(crate) id: TopicId,
+    pub(crate) source: SourceId,
+    /// The end offsets of its partitions. `None` if one is not known to match the source.
+    pub(crate) ends: Vec<Option<u64>>,
+}
+
+/// The result of copying offsets once.
+#[derive(Debug, Default)]
+pub(crate) struct Round {
+    /// True if an offset has to be copied again, from a later read of the source.
+    pub(crate) is_outdated: bool,
+    /// The groups that keep offsets of their own.
+    pub(crate) local: BTreeSet<Name>,
+    pub(crate) failures: Vec<GroupFailure>,
+}
+
+/// The offsets that groups had in the target after the last round.
+#[derive(Debug, Default)]
+pub(crate) struct KnownOffsets(BTreeMap<Name, BTreeMap<PartitionId, CommittedOffset>>);
+
+impl Mirror {
+    /// Reads the offsets that the selected groups have in these topics.
+    pub(crate) async fn read_groups(&self, topics: &BTreeSet<String>) -> Result<SourceGroups, MirrorError> {
+        let mut groups = SourceGroups::default();
+        let names = self.source.groups().await?.into_iter().collect::<BTreeSet<_>>();
+        let read = |text: String| async move {
+            let name = Name::parse_group(&text);
+            if name.as_ref().is_ok_and(|name| !self.selection.has_group(name)) {
+                return None;
+            }
+            let offsets = self.source.group_offsets_in(&text, topics).await;
+            Some((text, name, offsets))
+        };
+        let mut results = stream::iter(names).map(read).buffered(REQUESTS_IN_FLIGHT_MAX);
+        while let Some(result) = results.next().await {
+            let Some((group, name, offsets)) = result else { continue };
+            groups.names.extend(name.iter().cloned());
+            let (reason, is_transient) = match (name, offsets) {
+                (_, Ok(offsets)) if offsets.is_empty() => continue,
+                (Ok(name), Ok(mut offsets)) => {
+                    offsets.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+                    groups.offsets.insert(name, offsets);
+                    continue;
+                }
+                (_, Err(error)) => (error.to_string(), error.is_retryable()),
+                (Err(_), _) if self.selection.has_group_patterns() => continue,
+                (Err(error), _) => (format!("{error}; leave it out with --groups"), false),
+            };
+            groups.failures.push(GroupFailure { group, reason, is_transient });
+        }
+        Ok(groups)
+    }
+
+    /// Copies offsets that were read from the source after `known` was last changed.
+    pub(crate) async fn write_groups(
+        &self,
+        groups: &SourceGroups,
+        mut destinations: BTreeMap<String, Destination>,
+        known: &mut KnownOffsets,
+    ) -> Round {
+        // The offsets may be those of a new topic with the same name.
+        let mut round = Round::default();
+        let checks = destinations.iter().map(|(name, destination)| async move {
+            let found =
+                self.source.leader(name, 0).await.map(|leader| SourceId::new(&leader.cluster_id, leader.topic_id));
+            found.is_ok_and(|found| destination.source.check(&found).is_ok())
+        });
+        let mut are_same = futures::future::join_all(checks.collect::<Vec<_>>()).await.into_iter();
+        round.is_outdated = are_same.as_slice().contains(&false);
+        destinations.retain(|_, _| are_same.next() == Some(true));
+
+        known.0.retain(|name, _| groups.offsets.contains_key(name));
+        let mut writes = Vec::new();
+        for (name, offsets) in &groups.offsets {
+            let copy = |original| copy_of(original, &destinations, known.0.get(name));
+            let copies: Vec<OffsetCopy> = offsets.iter().filter_map(copy).collect();
+            writes.extend(
+                copies.chunks(limits::OFFSETS_PER_COMMIT_MAX).map(|chunk| self.write_group(name, chunk.to_vec())),
+            );
+        }
+        let mut results = stream::iter(writes).buffered(REQUESTS_IN_FLIGHT_MAX);
+        while let Some((name, result)) = results.next().await {
+            match result {
+                Ok(written) => round.add(name, written, known.0.entry(name.clone()).or_default()),
+                Err(error) => {
+                    let is_transient = error.is_retryable();
+                    round.failures.push(GroupFailure {
+                        group: name.to_string(),
+                        reason: error.to_string(),
+                        is_transient,
+                    });
+                }
+            }
+        }
+        round
+    }
+
+    async fn write_group<'a>(
+        &self,
+        name: &'a Name,
+        copies: Vec<OffsetCopy>,
+    ) -> (&'a Name, Result<Written, quorate::Error>) {
+        let partitions: Vec<PartitionId> = copies.iter().map(|copy| copy.partition).collect();
+        let results = self.mirrors().copy_offsets(name, copies).await;
+        (name, results.map(|results| partitions.into_iter().zip(results).collect()))
+    }
+}
+
+type Written = Vec<(PartitionId, quorate::mirror::TargetOffset)>;
+
+impl Round {
+    fn add(&mut self, group: &Name, written: Written, known: &mut BTreeMap<PartitionId, CommittedOffset>) {
+        for (partition, result) in written {
+            match result.committed {
+                Some(committed) => known.insert(partition, committed),
+                None => known.remove(&partition),
+            };
+            match result.outcome {
+                CopyOutcome::Copied => {}
+                CopyOutcome::Local => drop(self.local.insert(group.clone())),
+                _ => self.is_outdated = true,
+            }
+        }
+    }
+}
+
+/// Returns what to write for an offset of the source, if anything.
+fn copy_of(
+    original: &GroupOffset,
+    destinations: &BTreeMap<String, Destination>,
+    known: Option<&BTreeMap<PartitionId, CommittedOffset>>,
+) -> Option<OffsetCopy> {
+    let destination = destinations.get(&original.topic)?;
+    let end = (*destination.ends.get(original.partition as usize)?)?;
+    #[cfg(feature = "planted-bugs")]
+    let end = if quorate_planted_bugs::PlantedBug::MirrorOffsetAhead.is_planted() { u64::MAX } else { end };
+    let partition = PartitionId { topic: destination.id, index: original.partition };
+    let expected = known.and_then(|known| known.get(&partition)).copied();
+    if original.offset <= end {
+        return Some(OffsetCopy { partition, expected, offset: original.offset, metadata: original.metadata.clone() });
+    }
+    // Another copier may know a later end.
+    let is_closer = expected.is_none_or(|current| !(end + 1..=original.offset).contains(&current.offset));
+    // The metadata belongs to the original offset.
+    is_closer.then(|| OffsetCopy { partition, expected, offset: end, metadata: String::new() })
+}

@@ -1,0 +1,117 @@
+//! The progress of one partition, as its copier knows it.
+
+use quorate::mirror::{MirrorProblem, MirrorProgress, Severity};
+
+/// The ends of a partition in the source at some time.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Observation {
+    pub(super) last_stable: u64,
+    pub(super) high_watermark: u64,
+    /// A time at which the source had no more, in milliseconds since the Unix epoch.
+    pub(super) at_ms: i64,
+}
+
+/// The progress of one partition.
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    /// What is reported to the target.
+    pub(crate) report: MirrorProgress,
+    /// True while the copy is known to match the source.
+    pub(crate) is_verified: bool,
+    /// The oldest observation that the copy has not reached. Under load, it never reaches the newest one.
+    awaited: Option<Observation>,
+}
+
+impl Progress {
+    /// Continues from what earlier copiers have reported. A problem that is not final is found again if it persists.
+    pub(crate) fn resume(stored: MirrorProgress) -> Self {
+        Self { report: stored, is_verified: false, awaited: None }
+    }
+
+    /// Takes over what other copiers have reported.
+    pub(crate) fn learn(&mut self, stored: &MirrorProgress) {
+        if stored.final_problem().is_some() {
+            self.interrupt(stored.problem.clone());
+        }
+        if stored.end_offset <= self.report.end_offset {
+            self.report.complete_as_of_ms = self.report.complete_as_of_ms.max(stored.complete_as_of_ms);
+        }
+    }
+
+    /// Begins an attempt at the end offset of the partition.
+    pub(super) fn begin_at(&mut self, end_offset: u64) {
+        // The target has lost records in an unsafe recovery.
+        if end_offset < self.report.end_offset {
+            self.report.complete_as_of_ms = None;
+        }
+        self.report.end_offset = end_offset;
+        self.is_verified = true;
+        self.awaited = None;
+    }
+
+    /// Records that the copy ends at `end_offset`, after an append or a response without records.
+    pub(super) fn advance(&mut self, end_offset: u64, source: Observation, now_ms: i64) {
+        let report = &mut self.report;
+        let has_advanced = end_offset > report.end_offset || end_offset >= source.high_watermark;
+        report.end_offset = end_offset;
+        report.source_end_offset = source.high_watermark;
+        let reached = [Some(source), self.awaited].into_iter().flatten().find(|seen| seen.high_watermark <= end_offset);
+        if let Some(reached) = reached {
+            report.complete_as_of_ms = report.complete_as_of_ms.max(Some(reached.at_ms));
+            self.awaited = None;
+        }
+        if source.high_watermark > end_offset {
+            self.awaited.get_or_insert(source);
+        }
+        if has_advanced {
+            report.advanced_at_ms = Some(now_ms);
+        }
+        if report.final_problem().is_some() {
+            return;
+        }
+        report.problem = (!has_advanced).then(|| {
+            let message = match source.last_stable <= end_offset {
+                true => format!("a transaction in the source is open at offset {end_offset}; commit or abort it"),
+                false => format!("the source returns nothing for offset {end_offset}, although it has later ones"),
+            };
+            MirrorProblem { severity: Severity::Transient, message }
+        });
+    }
+
+    /// Records why an attempt has ended.
+    pub(super) fn interrupt(&mut self, problem: Option<MirrorProblem>) {
+        self.is_verified &= problem.as_ref().is_none_or(|problem| problem.severity == Severity::Transient);
+        // A stop lasts until the copy advances, even if the next attempt fails earlier for another reason.
+        let is_stop = |problem: &MirrorProblem| problem.severity > Severity::Transient;
+        let is_replaced = problem.as_ref().is_some_and(is_stop) || !self.report.problem.as_ref().is_some_and(is_stop);
+        if is_replaced && self.report.final_problem().is_none() {
+            self.report.problem = problem;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_that_is_always_behind_is_complete_as_of_the_last_end_that_it_has_reached() {
+        let mut progress = Progress::default();
+        let mut step = |end_offset, high_watermark, at_ms| {
+            progress.advance(end_offset, Observation { last_stable: high_watermark, high_watermark, at_ms }, at_ms);
+            progress.report.complete_as_of_ms
+        };
+        assert_eq!([step(5, 10, 1), step(9, 20, 2), step(15, 30, 3)], [None, None, Some(1)]);
+        assert_eq!([step(29, 40, 4), step(30, 50, 5), step(60, 60, 6)], [Some(1), Some(3), Some(6)]);
+    }
+
+    #[test]
+    fn an_open_transaction_is_no_progress() {
+        let mut progress = Progress::default();
+        for now_ms in [1, 2] {
+            progress.advance(5, Observation { last_stable: 5, high_watermark: 9, at_ms: now_ms }, now_ms);
+        }
+        assert_eq!((progress.report.advanced_at_ms, progress.report.complete_as_of_ms), (Some(1), None));
+        assert!(progress.report.problem.is_some_and(|problem| problem.message.contains("transaction")));
+    }
+}

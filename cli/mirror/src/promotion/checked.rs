@@ -1,0 +1,296 @@
+//! The promotion that checks that nothing is missing.
+//!
+//! The source cannot be fenced. So this requires that it is unused and stays unchanged, and looks at it once more
+//! afterward. Only one step changes what the topics accept, so it can be interrupted and repeated at any point.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use futures::{StreamExt, TryStreamExt, stream};
+use quorate::{
+    Name, PartitionId, TopicId, TopicName,
+    mirror::{MirrorInfo, MirrorPromotion, MirrorState},
+};
+use tokio::time::sleep;
+
+use super::source_state::{PARTITIONS_IN_FLIGHT_MAX, SourcePartition, SourceState, read_ends};
+use crate::{
+    Mirror, MirrorError,
+    error::listed,
+    groups::{Destination, KnownOffsets},
+    identity::SourceId,
+    partition::check_continuity,
+    survey::{SourceTopic, TargetTopic},
+};
+
+/// The number of times that offsets are written before the promotion gives way to whatever else changes them.
+const OFFSET_ROUNDS_MAX: usize = 5;
+
+/// The result of a promotion.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Promoted {
+    /// The topics that it has made writable.
+    pub topics: Vec<TopicName>,
+    /// The topics that were writable before.
+    pub promoted_earlier: Vec<TopicName>,
+    /// The groups that continue where they stopped in the source.
+    pub groups: Vec<Name>,
+    /// The groups that keep offsets which they have committed in this cluster.
+    pub local_groups: Vec<Name>,
+}
+
+/// The selected topics.
+#[derive(Default)]
+struct Candidates {
+    mirrors: BTreeMap<TopicName, (MirrorInfo, SourceTopic)>,
+    /// The topics that are no mirrors.
+    writable: BTreeMap<TopicName, Writable>,
+}
+
+/// A topic that is no mirror.
+#[derive(Clone, Copy)]
+struct Writable {
+    id: TopicId,
+    partitions: u32,
+    source_partitions: u32,
+}
+
+impl Candidates {
+    fn partition_counts(&self) -> BTreeMap<TopicName, u32> {
+        self.mirrors.iter().map(|(name, (_, source))| (name.clone(), source.partitions)).collect()
+    }
+}
+
+fn not_ready(topic: &TopicName, reason: impl std::fmt::Display) -> MirrorError {
+    MirrorError::NotReady(format!("topic {topic}: {reason}"))
+}
+
+impl Mirror {
+    /// Makes the selected mirrors writable, if they have everything that the source has, and the source does not change
+    /// for `quiet_time`. `waiting` is called before that wait.
+    ///
+    /// # Errors
+    /// [`MirrorError::NotReady`] if a check fails, and [`MirrorError::Incomplete`] if the source has changed after all.
+    /// After any other error, a repetition tells whether the topics were promoted.
+    pub async fn promote(&self, quiet_time: Duration, waiting: impl FnOnce()) -> Result<Promoted, MirrorError> {
+        let candidates = self.candidates().await?;
+        let mut promoted =
+            Promoted { promoted_earlier: candidates.writable.keys().cloned().collect(), ..Promoted::default() };
+        if let Some(stranded) = self.stranded(&candidates.writable).await? {
+            return Err(match candidates.mirrors.is_empty() {
+                true => MirrorError::NoTopics(format!("no selected topic is a mirror, and {stranded}")),
+                false => MirrorError::NotReady(format!("some selected topics are no mirrors, and {stranded}")),
+            });
+        }
+        if candidates.mirrors.is_empty() {
+            return Ok(promoted);
+        }
+        let counts = candidates.partition_counts();
+        let before = SourceState::read(self, &counts).await?;
+        before.check_unused(self).await?;
+        self.check_not_stopped(&candidates).await?;
+        waiting();
+        sleep(quiet_time).await;
+        let state = SourceState::read(self, &counts).await?;
+        state.check_unchanged_since(&before).map_err(MirrorError::NotReady)?;
+        state.check_unused(self).await?;
+        let candidates = self.with_final_configs(&counts).await?;
+        self.check_complete(&candidates, &state).await?;
+        promoted.local_groups = self.copy_final_offsets(&candidates, &before).await?;
+        promoted.groups =
+            before.groups.offsets.keys().filter(|group| !promoted.local_groups.contains(group)).cloned().collect();
+
+        let promotion = |(mirror, _): &(MirrorInfo, _)| MirrorPromotion {
+            topic: mirror.id,
+            name: mirror.name.clone(),
+            forked_at: None,
+        };
+        self.mirrors().promote(candidates.mirrors.values().map(promotion).collect()).await?;
+        promoted.topics = counts.into_keys().collect();
+        self.check_afterward(&candidates, &before).await.map(|()| promoted)
+    }
+
+    async fn candidates(&self) -> Result<Candidates, MirrorError> {
+        let mut candidates = Candidates::default();
+        for topic in self.survey().await? {
+            let source = match (topic.original(), &topic.target) {
+                (Ok(source), _) => source.clone(),
+                // Nothing can be stranded in a source that has deleted the topic.
+                (Err(_), TargetTopic::Promoted(_)) => continue,
+                (Err(reason), _) => return Err(not_ready(&topic.name, reason)),
+            };
+            match topic.target {
+                TargetTopic::Missing => {
+                    return Err(not_ready(&topic.name, "it has not been copied; run `quorate mirror run`"));
+                }
+                TargetTopic::Mirror(mirror) if mirror.config.partitions != source.partitions => {
+                    let reason = format!(
+                        "it has {} partitions, but {} in the source; keep `quorate mirror run` running",
+                        mirror.config.partitions, source.partitions
+                    );
+                    return Err(not_ready(&topic.name, reason));
+                }
+                TargetTopic::Mirror(mirror) => drop(candidates.mirrors.insert(topic.name, (mirror, source))),
+                TargetTopic::Promoted(info) | TargetTopic::Ordinary(info) => {
+                    let writable = Writable {
+                        id: info.id,
+                        partitions: info.config.partitions,
+                        source_partitions: source.partitions,
+                    };
+                    candidates.writable.insert(topic.name, writable);
+                }
+            }
+        }
+        if candidates.mirrors.is_empty() && candidates.writable.is_empty() {
+            return Err(MirrorError::NoTopics(
+                "no topic of the source matches; see `quorate mirror status`".to_owned(),
+            ));
+        }
+        Ok(candidates)
+    }
+
+    async fn check_not_stopped(&self, candidates: &Candidates) -> Result<(), MirrorError> {
+        for (name, (mirror, _)) in &candidates.mirrors {
+            let stored = self.mirrors().progress(mirror.id, Vec::new()).await?;
+            let mut partitions = stored.partitions.iter().enumerate();
+            if let Some((index, progress)) =
+                partitions.find(|(_, progress)| progress.state(stored.now_ms) == MirrorState::Stopped)
+            {
+                let reason = progress.problem.as_ref().map_or("", |problem| &problem.message);
+                return Err(not_ready(name, format!("partition {index} is stopped: {reason}")));
+            }
+        }
+        Ok(())
+    }
+
+    /// Copies the configs once more, and reads them back.
+    async fn with_final_configs(&self, counts: &BTreeMap<TopicName, u32>) -> Result<Candidates, MirrorError> {
+        for is_read_back in [false, true] {
+            let candidates = self.candidates().await?;
+            if candidates.partition_counts() != *counts {
+                break;
+            }
+            let mut has_changed = false;
+            for (name, (mirror, source)) in &candidates.mirrors {
+                let advice = "to keep an option as it is, set it with `quorate topic alter`";
+                let copied = self.copy_configs(mirror, source).await;
+                has_changed |= copied.map_err(|error| not_ready(name, format!("{error}; {advice}")))?;
+            }
+            if !has_changed {
+                return Ok(candidates);
+            }
+            if is_read_back {
+                break;
+            }
+        }
+        Err(MirrorError::NotReady("the topics or their configs have changed meanwhile; try again".to_owned()))
+    }
+
+    /// Checks that each partition has the same log as the source, up to its end.
+    async fn check_complete(&self, candidates: &Candidates, state: &SourceState) -> Result<(), MirrorError> {
+        self.check_not_stopped(candidates).await?;
+        let mut checks = Vec::new();
+        for (partition, bounds) in &state.ends {
+            let Some((mirror, _)) = candidates.mirrors.get(&partition.topic) else { continue };
+            checks.push(self.lag(mirror, partition, bounds.high_watermark));
+        }
+        let lags: Vec<Option<String>> = stream::iter(checks).buffered(PARTITIONS_IN_FLIGHT_MAX).try_collect().await?;
+        let behind: Vec<String> = lags.into_iter().flatten().collect();
+        if behind.is_empty() {
+            return Ok(());
+        }
+        Err(MirrorError::NotReady(format!(
+            "the copy is behind in {}; keep `quorate mirror run` running until `quorate mirror status` shows no lag",
+            listed(behind)
+        )))
+    }
+
+    /// Describes how far a partition is behind the end of the source, if it is.
+    async fn lag(
+        &self,
+        mirror: &MirrorInfo,
+        partition: &SourcePartition,
+        source_end: u64,
+    ) -> Result<Option<String>, MirrorError> {
+        let position = self.mirrors().position(PartitionId { topic: mirror.id, index: partition.index }).await?;
+        if position.end_offset < source_end {
+            return Ok(Some(format!("{partition} (at offset {} of {source_end})", position.end_offset)));
+        }
+        let leader = self.source.leader(&partition.topic.to_string(), partition.index).await?;
+        let continuity = check_continuity(&self.source, &leader, &SourceId::of(&mirror.options), &position).await;
+        continuity.map(|_| None).map_err(|reason| MirrorError::NotReady(format!("{partition}: {reason}")))
+    }
+
+    /// Copies the offsets until the target confirms all of them. Returns the groups that keep their own.
+    async fn copy_final_offsets(
+        &self,
+        candidates: &Candidates,
+        before: &SourceState,
+    ) -> Result<Vec<Name>, MirrorError> {
+        let destination = |(name, (mirror, _)): (&TopicName, &(MirrorInfo, _))| {
+            let end = |index| {
+                before.ends.get(&SourcePartition { topic: name.clone(), index }).map(|bounds| bounds.high_watermark)
+            };
+            let ends = (0..mirror.config.partitions).map(end).collect();
+            (name.to_string(), Destination { id: mirror.id, source: SourceId::of(&mirror.options), ends })
+        };
+        let mut known = KnownOffsets::default();
+        for _ in 0..OFFSET_ROUNDS_MAX {
+            let state = SourceState::read(self, &candidates.partition_counts()).await?;
+            state.check_unchanged_since(before).map_err(MirrorError::NotReady)?;
+            let round = self
+                .write_groups(&state.groups, candidates.mirrors.iter().map(destination).collect(), &mut known)
+                .await;
+            if let Some(failure) = round.failures.first() {
+                return Err(MirrorError::NotReady(failure.to_string()));
+            }
+            if !round.is_outdated {
+                return Ok(round.local.into_iter().collect());
+            }
+        }
+        Err(MirrorError::NotReady("the offsets of the groups could not be confirmed; try again".to_owned()))
+    }
+
+    /// Checks that the source has not changed between the last look at it and the promotion.
+    async fn check_afterward(&self, candidates: &Candidates, before: &SourceState) -> Result<(), MirrorError> {
+        let unknown = |error| {
+            MirrorError::Incomplete(format!("the last check of the source has failed: {error}; run the command again"))
+        };
+        let state = SourceState::read(self, &candidates.partition_counts()).await.map_err(unknown)?;
+        let Err(change) = state.check_unchanged_since(before) else { return Ok(()) };
+        let writable = |(name, (mirror, source)): (&TopicName, &(MirrorInfo, SourceTopic))| {
+            (
+                name.clone(),
+                Writable { id: mirror.id, partitions: source.partitions, source_partitions: source.partitions },
+            )
+        };
+        let stranded = self.stranded(&candidates.mirrors.iter().map(writable).collect()).await.map_err(unknown)?;
+        Err(MirrorError::Incomplete(stranded.unwrap_or(change)))
+    }
+
+    /// Describes the offsets that the source has after those that were copied into these topics, if there are any.
+    async fn stranded(&self, topics: &BTreeMap<TopicName, Writable>) -> Result<Option<String>, MirrorError> {
+        let counts = topics.iter().map(|(name, topic)| (name.clone(), topic.source_partitions)).collect();
+        let mut stranded = Vec::new();
+        for (partition, bounds) in read_ends(self, &counts).await? {
+            let copied_to = match topics.get(&partition.topic).filter(|topic| partition.index < topic.partitions) {
+                Some(topic) => {
+                    self.mirrors()
+                        .position(PartitionId { topic: topic.id, index: partition.index })
+                        .await?
+                        .mirrored_end_offset
+                }
+                None => 0,
+            };
+            if bounds.high_watermark > copied_to {
+                stranded.push(format!("{copied_to} to {} in {partition}", bounds.high_watermark - 1));
+            }
+        }
+        Ok((!stranded.is_empty()).then(|| {
+            format!(
+                "these offsets of the source were not copied: {}; stop its producers, and produce those records here again",
+                listed(stranded)
+            )
+        }))
+    }
+}

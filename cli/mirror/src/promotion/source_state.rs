@@ -1,0 +1,116 @@
+//! The state of the source that must not change during a promotion.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::{StreamExt, TryStreamExt, stream};
+use quorate::{Name, PartitionIndex, TopicName};
+use quorate_kafka_client::Bounds;
+
+use crate::{Mirror, MirrorError, REQUESTS_IN_FLIGHT_MAX, error::listed, groups::SourceGroups};
+
+/// A partition of the source.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct SourcePartition {
+    pub(super) topic: TopicName,
+    pub(super) index: PartitionIndex,
+}
+
+impl std::fmt::Display for SourcePartition {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "partition {} of {}", self.index, self.topic)
+    }
+}
+
+/// The ends of partitions, and the offsets of groups in them.
+pub(super) struct SourceState {
+    pub(super) ends: BTreeMap<SourcePartition, Bounds>,
+    pub(super) groups: SourceGroups,
+}
+
+impl SourceState {
+    /// Reads the state of topics with these numbers of partitions.
+    pub(super) async fn read(mirror: &Mirror, topics: &BTreeMap<TopicName, u32>) -> Result<Self, MirrorError> {
+        let ends = read_ends(mirror, topics).await?;
+        let groups = mirror.read_groups(&topics.keys().map(ToString::to_string).collect()).await?;
+        Ok(Self { ends, groups })
+    }
+
+    /// Checks that no application is known to use the topics.
+    pub(super) async fn check_unused(&self, mirror: &Mirror) -> Result<(), MirrorError> {
+        let open = self.ends.iter().filter(|(_, bounds)| bounds.last_stable < bounds.high_watermark);
+        let open: Vec<_> =
+            open.map(|(partition, bounds)| format!("{partition} at offset {}", bounds.last_stable)).collect();
+        if !open.is_empty() {
+            return Err(MirrorError::NotReady(format!(
+                "the source has open transactions in {}; stop the producers, and wait until the transactions have ended",
+                listed(open)
+            )));
+        }
+        let topics: BTreeSet<String> = self.ends.keys().map(|partition| partition.topic.to_string()).collect();
+        let uses = self.groups.names.iter().map(|group| self.is_active(mirror, group, &topics)).collect::<Vec<_>>();
+        let uses: Vec<Option<&Name>> = stream::iter(uses).buffered(REQUESTS_IN_FLIGHT_MAX).try_collect().await?;
+        let active: Vec<&Name> = uses.into_iter().flatten().collect();
+        if !active.is_empty() {
+            return Err(MirrorError::NotReady(format!(
+                "these groups have members in the source: {}; stop them, or leave the groups out with --groups",
+                listed(active)
+            )));
+        }
+        self.groups.failures.first().map_or(Ok(()), |failure| Err(MirrorError::NotReady(failure.to_string())))
+    }
+
+    /// Returns the group if it may be reading one of the topics.
+    async fn is_active<'a>(
+        &self,
+        mirror: &Mirror,
+        group: &'a Name,
+        topics: &BTreeSet<String>,
+    ) -> Result<Option<&'a Name>, MirrorError> {
+        let members = mirror.source.group_members(group.as_str()).await?;
+        let reads =
+            members.topics.map_or_else(|| self.groups.offsets.contains_key(group), |read| !read.is_disjoint(topics));
+        Ok((members.count > 0 && reads).then_some(group))
+    }
+
+    /// Checks that this state equals an earlier one.
+    pub(super) fn check_unchanged_since(&self, before: &Self) -> Result<(), String> {
+        let end_before = |partition| before.ends.get(partition).map(|bounds| bounds.high_watermark);
+        let moved =
+            self.ends.iter().filter(|(partition, bounds)| end_before(*partition) != Some(bounds.high_watermark));
+        let moved: Vec<_> = moved.map(|(partition, _)| partition).collect();
+        if !moved.is_empty() {
+            return Err(format!("the source has received records in {}; stop the producers", listed(moved)));
+        }
+        if let Some(failure) = self.groups.failures.first() {
+            return Err(failure.to_string());
+        }
+        let offsets = self.groups.offsets.iter();
+        let changed: Vec<_> = offsets.filter(|(group, now)| before.groups.offsets.get(*group) != Some(now)).collect();
+        if !changed.is_empty() {
+            let groups = listed(changed.into_iter().map(|(group, _)| group));
+            return Err(format!(
+                "these groups have committed new offsets in the source: {groups}; stop their consumers"
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// Reads the ends of all partitions of topics with these numbers of partitions.
+pub(super) async fn read_ends(
+    mirror: &Mirror,
+    topics: &BTreeMap<TopicName, u32>,
+) -> Result<BTreeMap<SourcePartition, Bounds>, MirrorError> {
+    let read = |partition: SourcePartition| async move {
+        let leader = mirror.source.leader(&partition.topic.to_string(), partition.index).await?;
+        Ok::<_, MirrorError>((partition, mirror.source.bounds(&leader).await?))
+    };
+    let partitions = topics
+        .iter()
+        .flat_map(|(topic, count)| (0..*count).map(|index| SourcePartition { topic: topic.clone(), index }));
+    let reads: Vec<_> = partitions.map(read).collect();
+    stream::iter(reads).buffered(PARTITIONS_IN_FLIGHT_MAX).try_collect().await
+}
+
+/// The number of partitions that are read at once. They share their metadata requests.
+pub(super) const PARTITIONS_IN_FLIGHT_MAX: usize = 256;

@@ -1,0 +1,61 @@
+//! The topics and the groups that a command applies to.
+
+use quorate::{Name, NamePattern, TopicName, TopicPattern};
+
+/// Patterns of topics and of consumer groups.
+#[derive(Clone, Debug)]
+pub struct Selection {
+    topics: Vec<TopicPattern>,
+    groups: Vec<NamePattern>,
+}
+
+impl Selection {
+    /// Selects the topics and the groups that match any pattern. Without patterns for groups, it selects all of them.
+    #[must_use]
+    pub fn new(topics: Vec<TopicPattern>, groups: Vec<NamePattern>) -> Self {
+        Self { topics, groups }
+    }
+
+    /// Returns true if the topic is selected. A name that begins with two underscores, like those of Kafka's internal
+    /// topics, matches only a pattern that does too.
+    #[must_use]
+    pub fn has_topic(&self, name: &TopicName) -> bool {
+        const INTERNAL: &str = "__";
+        let is_internal = name.topic.as_str().starts_with(INTERNAL);
+        let mut matching = self.topics.iter().filter(|pattern| pattern.holds(name));
+        !name.is_system() && matching.any(|pattern| !is_internal || pattern.topic.to_string().starts_with(INTERNAL))
+    }
+
+    /// Returns the topics that are named without a wildcard.
+    pub fn named_topics(&self) -> impl Iterator<Item = TopicName> {
+        self.topics.iter().filter_map(|pattern| match (&pattern.stream, &pattern.topic) {
+            (NamePattern::Exactly(stream), NamePattern::Exactly(topic)) => {
+                Some(TopicName { stream: stream.clone(), topic: topic.clone() })
+            }
+            _ => None,
+        })
+    }
+
+    pub(crate) fn has_group_patterns(&self) -> bool {
+        !self.groups.is_empty()
+    }
+
+    pub(crate) fn has_group(&self, name: &Name) -> bool {
+        self.groups.is_empty() || self.groups.iter().any(|pattern| pattern.holds(name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+    use super::*;
+
+    #[test]
+    fn a_wildcard_selects_internal_names_only_if_it_begins_like_them() {
+        let selects = |pattern: &str, name: &str| {
+            Selection::new(vec![pattern.parse().unwrap()], Vec::new()).has_topic(&name.parse().unwrap())
+        };
+        assert!(selects("*/*", "_schemas") && selects("price*", "prices") && selects("__own*", "__own.log"));
+        assert!(!selects("*/*", "__debezium") && !selects("_*", "__debezium") && !selects("price*", "orders"));
+    }
+}

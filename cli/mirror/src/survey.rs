@@ -1,0 +1,189 @@
+//! Compares the selected topics of both clusters, and changes a mirror to match its source.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::{StreamExt, TryStreamExt, stream};
+use quorate::{
+    ErrorCode, PartitionId, TopicAlteration, TopicConfig, TopicInfo, TopicName, TopicOptionChanges, TopicOptions,
+    limits,
+    mirror::{MirrorInfo, Mirrors},
+    topic_options::MIRROR_SOURCE,
+};
+
+use crate::{Mirror, MirrorError, REQUESTS_IN_FLIGHT_MAX, configs::SourceConfigs, identity::SourceId};
+
+/// A topic in the source.
+#[derive(Clone, Debug)]
+pub(crate) struct SourceTopic {
+    pub(crate) id: SourceId,
+    pub(crate) partitions: u32,
+    pub(crate) configs: SourceConfigs,
+}
+
+/// What the target has under the name of a topic.
+#[derive(Clone, Debug)]
+pub(crate) enum TargetTopic {
+    Missing,
+    Mirror(MirrorInfo),
+    /// A topic that has mirrored entries, and is writable.
+    Promoted(TopicInfo),
+    /// Any other topic, or one that was empty when it was promoted.
+    Ordinary(TopicInfo),
+}
+
+/// A selected topic in both clusters.
+#[derive(Clone, Debug)]
+pub(crate) struct Surveyed {
+    pub(crate) name: TopicName,
+    /// The topic in the source, or the reason why it cannot be read.
+    pub(crate) source: Result<SourceTopic, String>,
+    pub(crate) target: TargetTopic,
+}
+
+impl Surveyed {
+    /// Returns the topic in the source, unless it is not the one that the mirror was copied from.
+    pub(crate) fn original(&self) -> Result<&SourceTopic, String> {
+        let source = self.source.as_ref().map_err(String::clone)?;
+        if let TargetTopic::Mirror(mirror) = &self.target {
+            SourceId::of(&mirror.options).check(&source.id)?;
+        }
+        Ok(source)
+    }
+}
+
+/// The reason why an ordinary topic cannot become a mirror.
+pub(crate) const NOT_A_MIRROR: &str =
+    "it exists in this cluster, and is not a mirror; to copy it, first delete it with `quorate topic delete`";
+
+impl Mirror {
+    pub(crate) fn mirrors(&self) -> Mirrors {
+        Mirrors::of(&self.target)
+    }
+
+    /// Returns the selected topics of the source, the selected mirrors of that cluster, and all topics that are named.
+    pub(crate) async fn survey(&self) -> Result<Vec<Surveyed>, MirrorError> {
+        let cluster = self.source.cluster().await?;
+        let mirrors = self.mirrors().list().await?;
+        let is_selected = |name: &TopicName| self.selection.has_topic(name);
+        let topics = cluster.topics.iter().filter(|topic| !topic.is_internal);
+        let topics = topics.filter_map(|topic| Some((topic.name.parse().ok().filter(is_selected)?, topic)));
+        let topics: BTreeMap<TopicName, _> = topics.collect();
+        let is_of_source = |mirror: &&MirrorInfo| SourceId::of(&mirror.options).is_in_cluster(&cluster.id);
+        let mirrored = mirrors.iter().filter(is_of_source).map(|mirror| mirror.name.clone()).filter(is_selected);
+        let names: BTreeSet<TopicName> =
+            topics.keys().cloned().chain(mirrored).chain(self.selection.named_topics()).collect();
+        let source_names: Vec<String> = topics.values().map(|topic| topic.name.clone()).collect();
+        let mut configs = self.source.configs(&source_names).await?;
+        let mut mirrors: BTreeMap<_, _> = mirrors.into_iter().map(|mirror| (mirror.name.clone(), mirror)).collect();
+        let mut lookups = Vec::new();
+        for name in names {
+            let source = topics.get(&name).and_then(|topic| {
+                let configs = configs.remove(&topic.name)?.map_err(|error| error.to_string());
+                let id = SourceId::new(&cluster.id, topic.id);
+                Some(configs.map(|configs| SourceTopic {
+                    id,
+                    partitions: topic.partitions,
+                    configs: SourceConfigs::new(&configs),
+                }))
+            });
+            let mirror = mirrors.remove(&name);
+            lookups.push(self.complete(name, source, mirror));
+        }
+        stream::iter(lookups).buffered(REQUESTS_IN_FLIGHT_MAX).try_collect().await
+    }
+
+    /// Looks up a topic in each cluster whose listing does not have it.
+    async fn complete(
+        &self,
+        name: TopicName,
+        source: Option<Result<SourceTopic, String>>,
+        mirror: Option<MirrorInfo>,
+    ) -> Result<Surveyed, MirrorError> {
+        let source = match source {
+            Some(source) => source,
+            None => Err(match self.source.topic(&name.to_string()).await {
+                Ok(topic) if topic.is_internal || name.is_system() => {
+                    "it is internal to the source, and is never copied".to_owned()
+                }
+                Ok(_) => "the source has only just created it".to_owned(),
+                Err(error) => error.to_string(),
+            }),
+        };
+        let target = match mirror {
+            Some(mirror) => TargetTopic::Mirror(mirror),
+            None => self.look_up(&name).await?,
+        };
+        Ok(Surveyed { name, source, target })
+    }
+
+    /// Returns what the target has under a name.
+    pub(crate) async fn look_up(&self, name: &TopicName) -> Result<TargetTopic, quorate::Error> {
+        let topic = match self.target.topic(name).await {
+            // Without the permission, the creation fails and says which one is missing.
+            Err(error) if matches!(error.code(), Some(ErrorCode::UnknownTopic | ErrorCode::NotAuthorized)) => {
+                return Ok(TargetTopic::Missing);
+            }
+            found => found?,
+        };
+        let options = self.target.topic_options(&topic).await?;
+        if options.is_mirror() {
+            return Ok(TargetTopic::Mirror(MirrorInfo {
+                id: topic.id,
+                name: topic.name,
+                config: topic.config,
+                options,
+            }));
+        }
+        for index in 0..topic.config.partitions {
+            match self.mirrors().position(PartitionId { topic: topic.id, index }).await {
+                Ok(position) if position.mirrored_end_offset > 0 => return Ok(TargetTopic::Promoted(topic)),
+                Ok(_) => {}
+                // The other topics do not depend on this one.
+                Err(_) => break,
+            }
+        }
+        Ok(TargetTopic::Ordinary(topic))
+    }
+
+    /// Returns the settings of a new mirror, or the reason why there can be none.
+    pub(crate) fn creation(&self, source: &SourceTopic) -> Result<(TopicConfig, TopicOptionChanges), String> {
+        check_partition_count(source)?;
+        let config = TopicConfig {
+            partitions: source.partitions,
+            replication_factor: self.replication_factor,
+            ..TopicConfig::default()
+        };
+        let options = source.configs.for_creation(&source.id, &config, &self.overrides);
+        let applied =
+            options.checked().and_then(|options| TopicOptions::default().apply(&options, &mut config.clone()));
+        applied.map_err(|error| format!("{error}; override the option with --config"))?;
+        Ok((config, options))
+    }
+
+    /// Gives a mirror the configs of its source. Returns true if any has changed.
+    pub(crate) async fn copy_configs(&self, mirror: &MirrorInfo, source: &SourceTopic) -> Result<bool, quorate::Error> {
+        let changes = source.configs.changes(&mirror.options, &mirror.config);
+        if changes.is_empty() {
+            return Ok(false);
+        }
+        self.alter(mirror, TopicAlteration::default().options(&changes)).await.map(|()| true)
+    }
+
+    /// Changes a topic, unless it has been promoted.
+    pub(crate) async fn alter(&self, mirror: &MirrorInfo, alteration: TopicAlteration) -> Result<(), quorate::Error> {
+        let source = mirror.options.get(MIRROR_SOURCE).unwrap_or_default();
+        self.target.alter_topic(&mirror.name, &alteration.option(MIRROR_SOURCE, source)).await
+    }
+}
+
+/// Checks that a mirror can have as many partitions as its source.
+pub(crate) fn check_partition_count(source: &SourceTopic) -> Result<(), String> {
+    if source.partitions <= limits::PARTITIONS_PER_TOPIC_MAX {
+        return Ok(());
+    }
+    Err(format!(
+        "it has {} partitions, but a topic can have at most {}; copy it to a smaller topic in the source first",
+        source.partitions,
+        limits::PARTITIONS_PER_TOPIC_MAX
+    ))
+}
