@@ -16,6 +16,7 @@ pub mod failover;
 pub mod flood;
 pub mod grow;
 mod healed;
+mod mirror;
 pub mod nemesis;
 pub mod one_node;
 mod options;

@@ -97,6 +97,8 @@ pub struct Simulated {
     pub round_trip: Duration,
     /// True if one more producer writes enough to fill segments.
     pub has_bulk_writes: bool,
+    /// True if the run has a mirror of an in-memory Kafka.
+    pub has_mirror: bool,
     /// The numbers of the planned faults that are injected, if not all.
     pub faults: Option<BTreeSet<u64>>,
     /// The procedures of the operator.

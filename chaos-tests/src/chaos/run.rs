@@ -13,6 +13,7 @@ use super::{
     defects::Defects,
     drain::drain,
     healed::{read_to_the_end, recovered, writable},
+    mirror::Mirroring,
     nemesis::{Injected, Injector, NemesisKind, Observer, plan},
     options::{COMPACTED, LEDGER, RunOptions, SEGMENT_BYTES, TOPICS},
     replica_logs,
@@ -178,6 +179,7 @@ async fn phases(
     let mut workload = Workload::start(options, cluster, recorder, defects).await?;
     let mut transactions = Transactions::start(options, cluster, recorder, defects).await?;
     let mut streams = Streams::start(options, cluster, recorder, defects).await?;
+    let mut mirror = Mirroring::start(options, cluster, defects).await?;
     let mut backup = Backup::start(options, cluster, &facts.results, defects).await?;
     writable(recorder, None, defects.heal_timeout()).await?;
 
@@ -189,6 +191,9 @@ async fn phases(
     let injector = Injector::new(cluster, &observer, recorder, defects).await?;
     let injector = injector.aiming_at(transactions.as_ref().map(Transactions::commits).unwrap_or_default());
     let Injected { journal, damaged, mut failed, undone } = injector.run(&plan, options.simulated.is_none()).await;
+    if let Some(mirror) = &mirror {
+        mirror.heal(cluster);
+    }
     if let Some(backup) = &mut backup {
         backup.pause().await;
     }
@@ -200,6 +205,9 @@ async fn phases(
     drop(observer);
 
     facts.recovery = recovered(&client, &options.topics(), &workload, recorder, defects).await;
+    if let Some(mirror) = &mut mirror {
+        mirror.settle().await;
+    }
     // Lasting faults and procedures delay syncs. Sealing segments would then overload the disks.
     set_short_segments(options, &client, false).await?;
     let producers: Vec<u32> = workload.kafka_producers().collect();
@@ -246,6 +254,9 @@ async fn phases(
     }
     if let Some(streams) = streams {
         streams.finish().await;
+    }
+    if let Some(mirror) = mirror {
+        facts.mirror = Some(mirror.finish(cluster).await);
     }
     if let Some(backup) = backup {
         facts.archive = Some(backup.finish(cluster, recorder).await);

@@ -12,6 +12,7 @@ use serde::Serialize;
 use super::{
     archive::ArchiveCounts,
     healed::Recovery,
+    mirror::MirrorCounts,
     nemesis::{Entry, NemesisKind, Pace, Role, State},
     report::Led,
     timing::Latencies,
@@ -66,6 +67,8 @@ pub struct Verdict {
     pub key_streams: bool,
     /// The activity of the archive, if the run had one.
     pub archive: Option<ArchiveCounts>,
+    /// The activity of the mirror, if the run had one.
+    pub mirror: Option<MirrorCounts>,
     /// Counts of what clients did.
     pub counts: Counts,
     /// The activity of each kind of client.
@@ -128,6 +131,7 @@ pub(super) struct Facts {
     pub(super) transactions: Vec<ClientKind>,
     pub(super) has_key_streams: bool,
     pub(super) archive: Option<ArchiveCounts>,
+    pub(super) mirror: Option<MirrorCounts>,
     pub(super) is_simulated: bool,
     pub(super) nemeses: Vec<NemesisKind>,
     pub(super) journal: Vec<Entry>,
@@ -179,6 +183,7 @@ impl Verdict {
             transactions: facts.transactions,
             key_streams: facts.has_key_streams,
             archive: facts.archive,
+            mirror: facts.mirror,
             counts: report.counts,
             by_clients: report.clients,
             faults,
@@ -291,6 +296,14 @@ impl Display for Verdict {
                 formatter,
                 "  archive       {store_faults} store faults, {points} kept points, {tiered_reads} tiered reads; \
                  {restores} restores of {records_restored} records"
+            )?;
+        }
+        if let Some(MirrorCounts { records_read, offsets_read, rejected_writes, kills, pauses, story }) = &self.mirror {
+            writeln!(formatter, "  mirror        {}", story.join("; "))?;
+            writeln!(
+                formatter,
+                "                {records_read} records and {offsets_read} offsets read, {rejected_writes} writes \
+                 rejected; {kills} kills and {pauses} pauses of copiers"
             )?;
         }
         writeln!(formatter, "  faults        {faults}")?;

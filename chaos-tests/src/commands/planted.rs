@@ -106,11 +106,11 @@ fn signs(bug: PlantedBug) -> &'static [&'static str] {
         }
         PlantedBug::DuplicateOfAborted | PlantedBug::FillerSkipsUnread => &["lost-write"],
         PlantedBug::RetriedCommitRefused => &["false-outcome"],
-        PlantedBug::MirrorNotFenced => &["mirror-after-write"],
-        PlantedBug::MirrorSkipsUnread => &["mirror-lost-record"],
-        PlantedBug::MirrorCopiesAborted => &["mirror-wrong-record"],
-        PlantedBug::MirrorReplacesCommit => &["mirror-wrong-offset"],
-        PlantedBug::MirrorOffsetAhead => &["mirror-wrong-offset"],
+        PlantedBug::MirrorNotFenced => &["was mirrored after the local write"],
+        PlantedBug::MirrorSkipsUnread => &["were skipped, but the source", "the committed record at"],
+        PlantedBug::MirrorCopiesAborted => &["is not committed in the source"],
+        PlantedBug::MirrorReplacesCommit => &["has replaced the local commit"],
+        PlantedBug::MirrorOffsetAhead => &["is ahead of the mirror"],
         PlantedBug::LateBatchReopens => &["hanging-transaction"],
         PlantedBug::PendingOffsetsIgnored | PlantedBug::ZombieCommitsOffsets => &["not-exactly-once"],
         PlantedBug::AnswerBeforeMarkers => &["stale-end"],
@@ -190,6 +190,7 @@ fn limits(bug: PlantedBug, clients: &[ClientKind]) -> Limits {
         has_transactions: Some(bug.needs_transactions()),
         has_key_streams: Some(bug.needs_key_streams()),
         has_archive: Some(bug.needs_archive()),
+        has_mirror: Some(bug.name().starts_with("mirror-")),
         ..Limits::default()
     }
 }

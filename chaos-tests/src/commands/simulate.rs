@@ -36,7 +36,7 @@ const OPEN_FILES_MAX: u64 = 4_096;
 /// The time between two progress lines, unless stderr is a terminal.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 /// The options that have no meaning for a lifetime.
-const CHAOS_OPTIONS: [&str; 12] = [
+const CHAOS_OPTIONS: [&str; 13] = [
     "nemesis",
     "clients",
     "procedure",
@@ -46,6 +46,7 @@ const CHAOS_OPTIONS: [&str; 12] = [
     "transactions",
     "key_streams",
     "archive",
+    "mirror",
     "round_trip",
     "faults",
     "seconds",
@@ -120,6 +121,12 @@ pub(crate) struct Arguments {
     /// Give no seed an archive
     #[arg(long, conflicts_with = "archive")]
     no_archive: bool,
+    /// Give every seed a mirror of an in-memory Kafka, with two copiers and a promotion [default: chosen by the seed]
+    #[arg(long)]
+    mirror: bool,
+    /// Give no seed a mirror
+    #[arg(long, conflicts_with = "mirror")]
+    no_mirror: bool,
     /// Give each pair of nodes a round trip between half of this and all of it [default: chosen by the seed]
     #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(0..=1_000))]
     round_trip: Option<u64>,
@@ -161,6 +168,7 @@ pub(crate) fn run(arguments: &Arguments, output: Format) -> ExitCode {
         has_transactions: (arguments.transactions || arguments.no_transactions).then_some(arguments.transactions),
         has_key_streams: (arguments.key_streams || arguments.no_key_streams).then_some(arguments.key_streams),
         has_archive: (arguments.archive || arguments.no_archive).then_some(arguments.archive),
+        has_mirror: (arguments.mirror || arguments.no_mirror).then_some(arguments.mirror),
         faults: arguments.faults.as_ref().map(|faults| faults.iter().copied().filter(|fault| *fault > 0).collect()),
         round_trip: arguments.round_trip.map(Duration::from_millis),
         lifetime: arguments.lifetime,
@@ -225,6 +233,9 @@ impl Totals {
         }
         for (field, count) in verdict["archive"].as_object().into_iter().flatten() {
             add(format!("{} of archives", field.replace('_', " ")), count);
+        }
+        for (field, count) in verdict["mirror"].as_object().into_iter().flatten().filter(|(_, count)| count.is_u64()) {
+            add(format!("{} of mirrors", field.replace('_', " ")), count);
         }
         if verdict["key_streams"] == true {
             for field in ["appends", "conflicts", "reads"] {

@@ -27,6 +27,8 @@ const KEY_STREAMS_STREAM: u64 = u64::MAX - 24;
 const ARCHIVE_STREAM: u64 = u64::MAX - 25;
 /// The stream that decides the distance between the nodes, and the speed of their CPUs.
 const DELAYS_STREAM: u64 = u64::MAX - 27;
+/// The stream that decides whether a run has a mirror.
+const MIRROR_STREAM: u64 = u64::MAX - 28;
 
 /// Each seed has one of these, because most bugs show only when leaders change abruptly.
 const FAILOVERS: [NemesisKind; 4] =
@@ -56,6 +58,8 @@ pub struct Limits {
     pub has_key_streams: Option<bool>,
     /// True if every run has an archive, and false if none has.
     pub has_archive: Option<bool>,
+    /// True if every run has a mirror, and false if none has.
+    pub has_mirror: Option<bool>,
     /// The longest round trip between two nodes without a fault.
     pub round_trip: Option<Duration>,
     /// The numbers of the planned faults that are injected, if not all.
@@ -87,6 +91,7 @@ impl Limits {
             self.has_transactions.map(|is_on| if is_on { "--transactions" } else { "--no-transactions" }.to_owned()),
             self.has_key_streams.map(|is_on| if is_on { "--key-streams" } else { "--no-key-streams" }.to_owned()),
             self.has_archive.map(|is_on| if is_on { "--archive" } else { "--no-archive" }.to_owned()),
+            self.has_mirror.map(|is_on| if is_on { "--mirror" } else { "--no-mirror" }.to_owned()),
             self.round_trip.map(|time| format!("--round-trip={}", time.as_millis())),
             faults,
             self.lifetime.map(|count| format!("--lifetime={count}")),
@@ -117,8 +122,8 @@ fn one_of<T: Copy>(random: &mut SplitMix64, choices: &[T]) -> T {
     choices[random.below(choices.len() as u64) as usize]
 }
 
-/// Returns true if a seed has compaction, transactions, key streams and the archive at once. Other seeds choose each
-/// independently, which rarely combines them.
+/// Returns true if a seed has compaction, transactions, key streams, the archive and a mirror at once. Other seeds
+/// choose each independently, which rarely combines them.
 fn has_all_features(seed: u64) -> bool {
     seed.is_multiple_of(4)
 }
@@ -176,6 +181,8 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
     ];
     // Only large segments are damaged or recycled.
     let has_damage = nemeses.contains(&NemesisKind::Damage);
+    let has_feature =
+        |stream, times, out_of| has_all_features(seed) || SplitMix64::stream(seed, stream).chance(times, out_of);
     let simulated = Simulated {
         settings: settings.map(|(name, value)| (name.to_owned(), value.to_string())).to_vec(),
         partitions: one_of(random, if is_light { &[1; 5] } else { &[1, 1, 1, 2, 4] }),
@@ -186,6 +193,7 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
         latency: Duration::from_millis(one_of(random, &[0, 0, 1, 5])),
         round_trip: limits.round_trip.unwrap_or(round_trip),
         has_bulk_writes: (random.chance(1, 3) && !is_light) || has_damage,
+        has_mirror: limits.has_mirror.unwrap_or(has_feature(MIRROR_STREAM, 1, 2)),
         faults: limits.faults.clone(),
         procedures: limits
             .procedures
@@ -194,8 +202,6 @@ pub fn scenario(seed: u64, limits: &Limits) -> RunOptions {
             .unwrap_or_else(|| Procedure::of_seed(seed)),
         command: limits.command(seed),
     };
-    let has_feature =
-        |stream, times, out_of| has_all_features(seed) || SplitMix64::stream(seed, stream).chance(times, out_of);
     let has_archive = limits.has_archive.unwrap_or(has_feature(ARCHIVE_STREAM, 1, 12));
     RunOptions {
         seed,
@@ -238,6 +244,9 @@ mod tests {
         let (combined, others): (Vec<_>, Vec<_>) = all.iter().map(features).partition(|has| *has == [true; 4]);
         assert!(4 * combined.len() >= all.len(), "{} seeds have all features", combined.len());
         assert!(others.contains(&[false; 4]) && (0..4).all(|feature| others.iter().any(|has| has[feature])));
+        let has_mirror = |run: &RunOptions| run.simulated.as_ref().is_some_and(|simulated| simulated.has_mirror);
+        let mirrors: BTreeSet<_> = all.iter().map(|run| (features(run) == [true; 4], has_mirror(run))).collect();
+        assert_eq!(mirrors, [(true, true), (false, true), (false, false)].into());
         let transactional: BTreeSet<_> = all.iter().flat_map(|options| options.transactions.clone()).collect();
         assert_eq!(transactional, ClientKind::ALL.into());
         let shapes: BTreeSet<_> = all.iter().map(|options| options.size).collect();

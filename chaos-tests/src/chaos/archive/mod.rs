@@ -35,6 +35,7 @@ pub use store::{FaultyStore, STORE_FAULTS};
 use super::{
     cluster::{ChaosCluster, Network, REPLICAS, Shape, connect, topic_name},
     defects::Defects,
+    mirror,
     options::{RunOptions, SEGMENT_BYTES},
 };
 use crate::{
@@ -127,9 +128,10 @@ impl<'a> Backup<'a> {
         let keep = if random.chance(1, 2) { 10 * SECOND } else { LONG_KEEP };
         client.archive(ArchiveRequest::Enable { interval: SECOND, keep }).await.map_err(text)?;
         let tiered = TopicOptionChanges::new().tiered(None, Some(1)).set("segment.ms", 1_500);
-        if options.has_key_streams {
+        let events = options.has_key_streams.then_some(topic_name(super::options::EVENTS)?);
+        for name in events.into_iter().chain(mirror::tiered_topic(options)) {
             let alteration = quorate::TopicAlteration::default().options(&tiered);
-            client.alter_topic(&topic_name(super::options::EVENTS)?, &alteration).await.map_err(text)?;
+            client.alter_topic(&name, &alteration).await.map_err(text)?;
         }
         for name in [PLAIN, TIERED, MIRROR] {
             let config = TopicConfig {
@@ -280,7 +282,9 @@ impl<'a> Backup<'a> {
     }
 
     fn topics(&self) -> Result<Vec<TopicName>, String> {
-        self.options.topics().into_iter().map(topic_name).chain([PLAIN, TIERED, MIRROR].map(topic)).collect()
+        let own = [PLAIN, TIERED, MIRROR].map(topic);
+        let mirrored = mirror::archived_topic(self.options).map(Ok);
+        self.options.topics().into_iter().map(topic_name).chain(own).chain(mirrored).collect()
     }
 
     async fn archive(&self, url: &str) -> Result<Archive, String> {

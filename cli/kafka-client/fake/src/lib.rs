@@ -24,3 +24,4 @@ pub use kafka::FakeKafka;
 pub use log::CommittedRecord;
 pub use partition::FakePartition;
 pub use quorate_kafka_protocol::ApiKey;
+pub use quorate_record::Codec;
