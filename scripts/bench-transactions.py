@@ -14,7 +14,6 @@ In the environment:
     BENCH_JSON         the file for the results [BIN_DIR/bench-transactions.json]
 """
 
-import importlib
 import itertools
 import json
 import os
@@ -64,9 +63,8 @@ class Bench:
         self.programs, self.work, self.seconds = programs, work, seconds
         self.kept = programs.parent / "kafka-clients"
         self.classes = packages.classes(CLIENTS / "apache-kafka", self.kept)
-        sys.path.append(packages.prepare(CLIENTS / "confluent-kafka", self.kept).variables["PYTHONPATH"])
-        self.librdkafka = importlib.import_module("confluent_kafka")
-        self.admin = importlib.import_module("confluent_kafka.admin")
+        self.librdkafka = packages.librdkafka(self.kept)
+        self.admin = self.librdkafka.admin
 
     def run(self, system: str, rows: list[str]) -> dict[str, float]:
         """Each system starts empty and runs alone."""

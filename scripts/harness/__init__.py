@@ -5,7 +5,7 @@
     ports          free ports on loopback
     cli            the `quorate` command, isolated from the developer's settings
     cluster        a cluster of `quorate local`; `archive_cluster` and `http_cluster` extend it
-    apache_kafka   Apache Kafka, for comparisons
+    apache_kafka   Apache Kafka, for comparisons; `single_kafka` has one broker
     seaweed        an S3 server
     packages       Kafka clients from their package registries
     wire           single requests of the Kafka protocol

@@ -1,13 +1,14 @@
 """Fetches each Kafka client once, with its own package manager, into the cache directory `kept`."""
 
 import hashlib
+import importlib
 import os
 import re
 import shutil
 import sys
 import tempfile
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from . import processes
 
@@ -50,6 +51,13 @@ def prepare(folder: Path, kept: Path, script: str = "client") -> Script:
     if not shutil.which(folder.name):
         raise Missing(f"{folder.name} is not installed: apt-get install {folder.name}")
     return Script(["bash", str(folder / f"{script}.sh")], {})
+
+
+def librdkafka(kept: Path) -> Any:
+    """Imports the module `confluent_kafka`, with its submodule `admin`."""
+    sys.path.append(prepare(CLIENTS / "confluent-kafka", kept).variables["PYTHONPATH"])
+    importlib.import_module("confluent_kafka.admin")
+    return importlib.import_module("confluent_kafka")
 
 
 def go(arguments: list[str], folder: Path, kept: Path) -> None:

@@ -23,8 +23,8 @@ These start clusters of their own: closed, passwords and new-certificate (closed
 rsyslog, which follows the audit guide (rsyslog.py),
 capture, which listens in with tshark (capture.py), and upgrade, which closes a cluster of a released build under load (upgrade.py).
 
-These also start Apache Kafka: differential, which compares the responses of both (differential/), and migration, which follows the
-manual's recipe for MirrorMaker (migration.py).
+These also start Apache Kafka: differential, which compares the responses of both (differential/), and the tests whose names begin
+with mirror, which copy from it with `quorate mirror` (mirror/).
 
 http-api is about the other interface: schemathesis sends requests that its description allows, and others (http_api.py).
 
@@ -56,7 +56,7 @@ import http_api
 import judge
 import kafka_go
 import logins
-import migration
+import mirror
 import pipelines
 import revoked
 import rights
@@ -105,7 +105,7 @@ TESTS = {
     "kafka-go-suite": kafka_go.test,
     "kafka-python-suite": suites.test_kafka_python,
     "librdkafka-suite": suites.test_librdkafka,
-    "migration": migration.test,
+    **mirror.TESTS,
     "differential": differential.test,
     "http-api": http_api.test,
 }

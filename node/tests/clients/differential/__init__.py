@@ -12,8 +12,8 @@ from collections import defaultdict
 from pathlib import Path
 
 import judge
+from harness.single_kafka import SingleKafka
 from own import Own
-from single_kafka import SingleKafka
 
 from . import samples
 from .broker import Broker

@@ -13,9 +13,14 @@ import org.apache.flink.connector.kafka.sink.KafkaRecordSerializationSchema;
 import org.apache.flink.connector.kafka.sink.KafkaSink;
 import org.apache.flink.connector.kafka.sink.TransactionNamingStrategy;
 import org.apache.flink.connector.kafka.source.KafkaSource;
+import org.apache.flink.core.execution.SavepointFormatType;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 
-/** Copies a topic into two exactly-once sinks, and resumes from the newest checkpoint. See exactly_once.py. */
+/**
+ * Copies a topic into two exactly-once sinks, and resumes from the newest checkpoint. See exactly_once.py.
+ *
+ * With SAVEPOINT, it stops with a savepoint once that directory is created, and the next run resumes from it. See mirror/applications.py.
+ */
 public class ExactlyOnce {
     static final String SERVERS = System.getenv("KAFKA"), TOPIC = System.getenv("TOPIC");
 
@@ -34,6 +39,15 @@ public class ExactlyOnce {
         }
     }
 
+    static Optional<Path> onlyEntry(Path directory) throws IOException {
+        if (!Files.exists(directory)) {
+            return Optional.empty();
+        }
+        try (var entries = Files.list(directory)) {
+            return entries.findAny();
+        }
+    }
+
     public static void main(String[] arguments) throws Exception {
         var state = Path.of(System.getenv("STATE"));
         var settings = new HashMap<>(Map.of(
@@ -42,7 +56,9 @@ public class ExactlyOnce {
                 "execution.checkpointing.externalized-checkpoint-retention", "RETAIN_ON_CANCELLATION",
                 "io.tmp.dirs", Files.createDirectories(Path.of(state + "-tmp")).toString(),
                 "rest.bind-address", "127.0.0.1"));
-        newestCheckpoint(state).ifPresent(checkpoint -> settings.put("execution.state-recovery.path", checkpoint.toUri().toString()));
+        var savepoints = Optional.ofNullable(System.getenv("SAVEPOINT")).map(Path::of);
+        var restored = savepoints.isPresent() ? onlyEntry(savepoints.get()) : newestCheckpoint(state);
+        restored.ifPresent(checkpoint -> settings.put("execution.state-recovery.path", checkpoint.toUri().toString()));
         var job = StreamExecutionEnvironment.createLocalEnvironment(2, Configuration.fromMap(settings));
         var source = KafkaSource.<String>builder().setBootstrapServers(SERVERS).setTopics(TOPIC).setGroupId(TOPIC)
                 .setValueOnlyDeserializer(new SimpleStringSchema()).build();
@@ -50,6 +66,15 @@ public class ExactlyOnce {
         // After a restart, the first sink finds its open transactions by probing ids, and the second by listing them.
         values.sinkTo(sink(TOPIC + "-out", TransactionNamingStrategy.INCREMENTING)).uid("out");
         values.sinkTo(sink(TOPIC + "-pooled", TransactionNamingStrategy.POOLING)).uid("pooled");
-        job.execute();
+        if (savepoints.isEmpty() || restored.isPresent()) {
+            job.execute();
+            return;
+        }
+        var running = job.executeAsync();
+        while (!Files.exists(savepoints.get())) {
+            Thread.sleep(100);
+        }
+        running.stopWithSavepoint(false, savepoints.get().toUri().toString(), SavepointFormatType.CANONICAL).get();
+        System.exit(0);
     }
 }

@@ -190,6 +190,10 @@ func main() {
 		transact(id)
 		return
 	}
+	if group := os.Getenv("GROUP"); group != "" {
+		readUntilInputEnds(group)
+		return
+	}
 	build, _ := debug.ReadBuildInfo()
 	for _, module := range build.Deps {
 		if module.Path == "github.com/twmb/franz-go" {

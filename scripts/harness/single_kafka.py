@@ -1,8 +1,11 @@
-"""One broker of Apache Kafka, for tests that need it beside Quorate."""
+"""One broker of Apache Kafka, for tests and benchmarks that need it beside Quorate."""
 
-from harness import packages
-from harness.apache_kafka import ApacheKafka
-from harness.ports import HOST
+from collections.abc import Sequence
+from pathlib import Path
+
+from . import packages
+from .apache_kafka import ApacheKafka
+from .ports import HOST
 
 
 class SingleKafka(ApacheKafka):
@@ -10,13 +13,13 @@ class SingleKafka(ApacheKafka):
 
     replicas = 1
 
-    def __init__(self, kept, work, settings=()):
+    def __init__(self, kept: Path, work: Path, settings: Sequence[str] = ()) -> None:
         super().__init__(kept, work, settings)
         self.classes = packages.classes(packages.CLIENTS / "apache-kafka", kept)
         self.ports = self.ports[:1]
         self.servers = f"{HOST}:{self.ports[0]}"
 
-    def properties(self, number, port, directory):
+    def properties(self, number: int, port: int, directory: Path) -> list[str]:
         counts = ("replication.factor", "num.partitions")
         internal = [f"{topic}.{count}" for topic in ("offsets.topic", "transaction.state.log") for count in counts]
         ones = ["node.id", "default.replication.factor", "min.insync.replicas", "transaction.state.log.min.isr", *internal]
@@ -29,7 +32,7 @@ class SingleKafka(ApacheKafka):
             "group.initial.rebalance.delay.ms=0",
         ]
 
-    def __enter__(self):
+    def __enter__(self) -> "SingleKafka":
         try:
             self.start()
         except BaseException:
@@ -37,5 +40,5 @@ class SingleKafka(ApacheKafka):
             raise
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, *_: object) -> None:
         self.stop()

@@ -1,7 +1,7 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>quorate</groupId>
-  <artifactId>migration-test</artifactId>
+  <artifactId>mirror-maker</artifactId>
   <version>1</version>
   <dependencies>
     <dependency>
