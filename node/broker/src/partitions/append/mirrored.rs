@@ -1,6 +1,6 @@
 //! The appends of a copier to a mirror, and the position from which it continues.
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
 use quorate_cluster_config::{PartitionId, limits};
@@ -9,8 +9,9 @@ use quorate_protocol::{
     ApiError, ErrorCode,
     mirror::{APPENDED_OFFSETS_MAX, MirrorPosition, MirroredAppend, RecordDigest},
 };
-use quorate_raft::{BatchKeys, LookupError, MirroredEntries, PartitionReplica};
+use quorate_raft::{AppendError, BatchKeys, LookupError, MirroredEntries, Outcome, PartitionReplica};
 use quorate_record::{
+    BatchHeader,
     mirror::{BATCH_COUNT_MAX, SourceBatch, record_digest, validate_mirrored},
     split_batches,
 };
@@ -50,7 +51,10 @@ async fn copy(joined: &Arc<JoinedNode>, session: &ClientSession, request: Mirror
     let replica = find_leader(joined, partition)?;
     let state = joined.metadata.state();
     let supported = state.mirrors().map_err(|not_yet| errors::below_level(&not_yet))?;
-    if !state.topic_options(partition.topic).is_mirror() {
+    let is_mirror = state.topic_options(partition.topic).is_mirror();
+    #[cfg(feature = "planted-bugs")]
+    let is_mirror = is_mirror || quorate_planted_bugs::PlantedBug::MirrorNotFenced.is_planted();
+    if !is_mirror {
         return Err(invalid("the topic is not a mirror; it may have been promoted"));
     }
     let count = offsets.end.checked_sub(offsets.start).filter(|_| log_start_offset <= offsets.end);
@@ -58,9 +62,17 @@ async fn copy(joined: &Arc<JoinedNode>, session: &ClientSession, request: Mirror
         let message = format!("offsets {} to {} cannot be copied: the gap is too long", offsets.start, offsets.end);
         return Err(invalid(message));
     }
+    let size = batches.len();
+    // Before anything is deleted.
+    let batches = split_in_order(batches, offsets.start.max(log_start_offset)..offsets.end)?;
     let mut entries = MirroredEntries::new(offsets.start, supported);
     let deletes_to = log_start_offset.min(offsets.start);
     let deletes = deletes_to > replica.log_start_offset();
+    // A trim is not conditional on the end offset, and must never reach the records of a producer.
+    let (mirrored, end_offset) = replica.mirrored();
+    if deletes && deletes_to > mirrored.end_offset {
+        return Err(errors::of_append(partition, &AppendError::Refused(Outcome::EndOffsetMismatch { end_offset })));
+    }
     let may_delete = deletes && follows_source(joined, session, partition).await?;
     if log_start_offset > offsets.start {
         if deletes && !may_delete {
@@ -81,23 +93,12 @@ async fn copy(joined: &Arc<JoinedNode>, session: &ClientSession, request: Mirror
     if offsets.is_empty() {
         return Ok(replica.log_start_offset());
     }
-    let size = batches.len();
     let memory = reserve(joined, session, partition, size, None)?;
     let mut place = session.queue_append(partition, size);
     timeout_at(arrived + TURN_WAIT_MAX, place.admitted()).await.map_err(|_| overloaded(partition))?;
     check_leads(&replica, partition)?;
     let placement = TopicRules::of(&state, partition.topic).indexed_partitions.map(|count| (partition.index, count));
-    let mut next_offset = offsets.start.max(log_start_offset);
-    for (number, batch) in split_batches(batches).enumerate() {
-        let batch = batch.map_err(|error| errors::of_batch(&error))?;
-        let header = validate_mirrored(&batch, &BATCH_LIMITS).map_err(|error| errors::of_batch(&error))?;
-        let is_in_order = u64::try_from(header.base_offset).is_ok_and(|base_offset| base_offset >= next_offset);
-        next_offset = header.next_offset().cast_unsigned();
-        if !is_in_order || next_offset > offsets.end || number >= BATCH_COUNT_MAX {
-            return Err(invalid(format!(
-                "a request needs at most {BATCH_COUNT_MAX} batches, in the order of its offsets"
-            )));
-        }
+    for (batch, header) in batches {
         let records = Records { batch: batch.clone(), header, requires_keys: false, placement };
         check_records(&records, &session.validation_budget()).await?;
         entries.push(batch, &header);
@@ -109,6 +110,24 @@ async fn copy(joined: &Arc<JoinedNode>, session: &ClientSession, request: Mirror
     replica.append_mirrored(entries, in_flight).await.map_err(|error| errors::of_append(partition, &error))?;
     COUNTERS.count_append(size as u64, arrived.elapsed());
     Ok(replica.log_start_offset())
+}
+
+/// Returns the batches with their headers, if they are intact, in order, and within `offsets`.
+fn split_in_order(batches: Bytes, mut offsets: Range<u64>) -> Result<Vec<(Bytes, BatchHeader)>, ApiError> {
+    let mut split = Vec::new();
+    for batch in split_batches(batches) {
+        let batch = batch.map_err(|error| errors::of_batch(&error))?;
+        let header = validate_mirrored(&batch, &BATCH_LIMITS).map_err(|error| errors::of_batch(&error))?;
+        let is_in_order = u64::try_from(header.base_offset).is_ok_and(|base_offset| base_offset >= offsets.start);
+        offsets.start = header.next_offset().cast_unsigned();
+        if !is_in_order || offsets.start > offsets.end || split.len() >= BATCH_COUNT_MAX {
+            return Err(invalid(format!(
+                "a request needs at most {BATCH_COUNT_MAX} batches, in the order of its offsets"
+            )));
+        }
+        split.push((batch, header));
+    }
+    Ok(split)
 }
 
 /// Returns true if the topic deletes what its source deletes. It may have been protected or promoted through another
