@@ -9,7 +9,7 @@ use std::{
 };
 
 use futures::{StreamExt, future::try_join_all, stream};
-use quorate::{Client, PartitionIndex, TopicInfo};
+use quorate::{Client, PartitionId, PartitionIndex, TopicInfo, mirror::Mirrors};
 
 use crate::transactions::may_have_transactions;
 
@@ -40,7 +40,7 @@ pub enum NewestError<E> {
 /// different partitions are compared by timestamp. Within a partition, offset order applies regardless of timestamps.
 ///
 /// `retained` has the offsets that each partition holds. `read` reads a partition as [`last_records`] describes. If the
-/// last `counted_max` records have no gaps, earlier ones are assumed to have none from transactions either.
+/// last `counted_max` records have no gaps, earlier ones are assumed to have none from transactions or a mirror either.
 ///
 /// # Errors
 /// See [`NewestError`].
@@ -61,8 +61,10 @@ pub async fn newest_records<E, F: Future<Output = Result<(Stamps, u64), E>>>(
         newest_offsets(retained.clone(), count, compared_max, read)
     };
     let mut has_gaps = !is_all && may_be_compacted(client, topic, &retained, count).await;
-    // Only a read shows the gaps that transactions have left.
-    if is_all || !(has_gaps || may_have_transactions(client).await) {
+    // Only a read shows the gaps that transactions have left, here or in the source of a mirror.
+    if is_all
+        || !(has_gaps || may_have_transactions(client).await || may_be_mirrored(client, topic, &retained, count).await)
+    {
         return without_gaps().await;
     }
     let mut tails = BTreeMap::new();
@@ -102,6 +104,20 @@ async fn may_be_compacted(client: &Client, topic: &TopicInfo, retained: &Retaine
             Ok(info) => info.is_due || info.pass.is_some() || info.clean_to > first,
             // An older leader does not support compaction.
             Err(error) => error.is_retryable(),
+        }
+    });
+    each.buffer_unordered(PARTITIONS_ASKED_MAX).any(ready).await
+}
+
+/// Returns false if a mirror has written none of the last `count` offsets of these partitions. The topic's options do
+/// not tell, because gaps remain after the promotion.
+async fn may_be_mirrored(client: &Client, topic: &TopicInfo, retained: &Retained, count: u64) -> bool {
+    let each = stream::iter(retained.clone()).map(|(index, offsets)| async move {
+        let first = offsets.end.saturating_sub(count).max(offsets.start);
+        match Mirrors::of(client).position(PartitionId { topic: topic.id, index }).await {
+            Ok(position) => position.mirrored_end_offset > first,
+            // An older leader does not support mirrors.
+            Err(error) => error.is_retryable() && error.code() != Some(quorate::ErrorCode::NotUpgraded),
         }
     });
     each.buffer_unordered(PARTITIONS_ASKED_MAX).any(ready).await
