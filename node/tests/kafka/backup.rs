@@ -10,7 +10,7 @@ use crate::server::Server;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deleted_topics_are_complete_in_a_format_that_all_nodes_can_read() {
-    for (level, format) in [(11, 1), (12, 2)] {
+    for (level, format) in [(11, 1), (12, 2), (13, 3)] {
         let archive = tempfile::tempdir().unwrap();
         let hour = Duration::from_secs(3_600);
         let build = Build { levels: Levels { min: 1, max: level }, ..Build::default() };

@@ -18,6 +18,7 @@ mod key_streams;
 mod listeners;
 mod logins;
 mod lookups;
+mod mirrors;
 mod model;
 mod modern_groups;
 mod nodes;

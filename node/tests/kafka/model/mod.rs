@@ -2,7 +2,9 @@
 //! compared with a model. `QUORATE_MODEL_SEED` selects other, longer sequences.
 
 mod log;
+mod mirrored;
 mod reads;
+mod sparse;
 
 use std::time::Duration;
 
@@ -15,7 +17,11 @@ use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::time::sleep;
 
 use self::log::{Entry, Log, State};
-use crate::{client::Client, server::Server, support::until};
+use crate::{
+    client::Client,
+    mirrors::SOURCE,
+    support::{NodeBuilder, until},
+};
 
 const SECOND: Duration = Duration::from_secs(1);
 const KEYS: [&str; 4] = ["a", "b", "c", "d"];
@@ -30,8 +36,12 @@ const SETTINGS: [(&str, &str, &str, &str); 5] = [
 /// The column that follows those of the settings.
 const MORE_PARTITIONS: usize = SETTINGS.len();
 
-/// Returns true if the manual's table has no "no" in a column, in any row that applies to a topic.
+/// Returns true if the manual's table has no "no" in a column, in any row that applies to a topic. Only a copier adds
+/// partitions to a mirror.
 fn is_permitted(options: &TopicOptions, column: usize) -> bool {
+    if column == MORE_PARTITIONS && options.is_mirror() {
+        return false;
+    }
     SETTINGS.iter().filter(|(_, name, on, _)| options.get(name).is_some_and(|value| value.starts_with(on))).all(
         |(row, ..)| {
             let mut lines = include_str!("../../../../docs/reference/topic-options.md").lines();
@@ -39,6 +49,13 @@ fn is_permitted(options: &TopicOptions, column: usize) -> bool {
             cells.split('|').nth(column).unwrap().trim() != "no"
         },
     )
+}
+
+async fn connect(address: &Address) -> Client {
+    let mut kafka = Client::connect(address).await;
+    // As real clients do. A node closes a connection that sends nothing in its first seconds.
+    kafka.call(3, &ApiVersionsRequest::default()).await;
+    kafka
 }
 
 /// A topic and its model.
@@ -143,7 +160,10 @@ impl Run {
         let before = self.random.random_range(log.start..=log.end);
         println!("trim {partition}@{before}");
         let trimmed = self.sdk.trim(&self.topic.name, partition as u32, before).await;
-        assert_eq!(trimmed.map(|start| log.trim(start)).is_err(), self.options.is_protected());
+        assert_eq!(
+            trimmed.map(|start| log.trim(start)).is_err(),
+            self.options.is_protected() || self.options.is_mirror()
+        );
     }
 
     async fn expire(&mut self) {
@@ -152,14 +172,21 @@ impl Run {
         sleep(3 * SECOND).await;
         for (partition, log) in (0..).zip(&mut self.logs).filter(|_| deletes && !self.options.is_protected()) {
             let first = async || self.sdk.offset(&self.topic.name, partition, OffsetQuery::First).await.unwrap();
-            until("retention empties the partition", async || first().await == log.end).await;
-            log.trim(log.end);
+            // Retention leaves a gap at the end of a compacted run, which takes no space.
+            let is_compacted = self.sdk.partition_compaction(&self.topic, partition).await.unwrap().clean_to == log.end;
+            let record_end = log.entries.last().map_or(log.start, |last| last.offset + 1);
+            let least = if is_compacted { record_end } else { log.end };
+            log.trim(
+                until("retention empties the partition", async || Some(first().await).filter(|first| *first >= least))
+                    .await,
+            );
         }
         assert!(self.set("retention.ms", -1).await);
     }
 
     async fn step(&mut self) {
         match self.random.random_range(0..20) {
+            0..12 if self.options.is_mirror() => self.copy().await,
             0..5 => self.write(None).await,
             5..12 => self.transact().await,
             12..15 => self.change_setting().await,
@@ -171,19 +198,19 @@ impl Run {
     }
 }
 
-/// Tries all combinations of the other settings with a cleanup policy.
-async fn compare_topics(policy: &str) {
+/// Tries all combinations of the other settings with a cleanup policy. Mirrors are promoted halfway, and the node is
+/// restarted once for each.
+async fn compare_topics(policy: &str, are_mirrors: bool) {
     let (seed, steps) = std::env::var("QUORATE_MODEL_SEED").map_or((1_u64, 6), |seed| (seed.parse().unwrap(), 20));
     let archive = tempfile::tempdir().unwrap();
-    let http = Address::loopback(quorate_testing::free_ports(1).unwrap()[0].try_into().unwrap());
-    let server = Server::configured(|config| {
+    let node = NodeBuilder::new().with_http().with_own_runtime().configure(|config| {
         config.archive.url = Some(archive.path().display().to_string());
-        config.http_listen = Some(http.clone());
         config.compaction.check_interval = SECOND / 5;
         config.retention.check_interval = SECOND / 2;
     });
-    let server = server.await;
-    let sdk = server.sdk().await;
+    let mut node = node.start().await;
+    let http = node.http_address();
+    let sdk = node.client().await;
     sdk.archive(ArchiveRequest::Enable { interval: 5 * SECOND, keep: 3_600 * SECOND }).await.unwrap();
     for combination in 0..16 {
         let columns = || (1..SETTINGS.len()).filter(|column| combination << 1 >> column & 1 == 1);
@@ -191,6 +218,9 @@ async fn compare_topics(policy: &str) {
         changes = columns().fold(changes, |changes, column| changes.set(SETTINGS[column].1, SETTINGS[column].2));
         if changes.names("remote.storage.enable") {
             changes = changes.set("segment.ms", 500).set("local.retention.bytes", 1);
+        }
+        if are_mirrors {
+            changes = changes.set("mirror.source", SOURCE);
         }
         let mut options = TopicOptions::default();
         let config = TopicConfig { partitions: 2, replication_factor: 1, ..TopicConfig::default() };
@@ -205,14 +235,24 @@ async fn compare_topics(policy: &str) {
         assert_eq!(topic.config.retention_time.is_none(), keeps_history);
         assert_eq!(topic.config.retention_bytes.is_none(), keeps_history || options.is_compacted());
 
-        let mut kafka = Client::connect(&server.address).await;
-        // As real clients do. A node closes a connection that sends nothing in its first seconds.
-        kafka.call(3, &ApiVersionsRequest::default()).await;
+        let kafka = connect(&node.config.listen).await;
         let random = StdRng::seed_from_u64(seed << 16 | combination << 8 | policy.len() as u64);
         let mut run =
             Run { sdk: sdk.clone(), kafka, http: http.clone(), topic, options, logs: vec![Log::default(); 2], random };
-        for _ in 0..steps {
+        let restart_step = are_mirrors.then(|| run.random.random_range(1..steps));
+        for step in 0..steps {
+            if are_mirrors && step == steps / 2 {
+                run.promote().await;
+            }
             run.step().await;
+            if restart_step == Some(step) {
+                println!("restart");
+                node.restart().await;
+                for (partition, log) in (0..).zip(&run.logs) {
+                    assert_eq!(sdk.offset(&name, partition, OffsetQuery::Last).await, Ok(log.end));
+                }
+                run.kafka = connect(&node.config.listen).await;
+            }
             run.compare().await;
         }
         let grows = is_permitted(&run.options, MORE_PARTITIONS);
@@ -222,20 +262,30 @@ async fn compare_topics(policy: &str) {
         sdk.delete_offsets(&reads::group(), &name).await.unwrap();
         sdk.delete_topic(&name).await.unwrap();
     }
-    server.stop().await;
+    node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn topics_with_retention_agree_with_the_model() {
-    compare_topics("delete").await;
+    compare_topics("delete", false).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn compacted_topics_agree_with_the_model() {
-    compare_topics("compact").await;
+    compare_topics("compact", false).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn topics_with_both_policies_agree_with_the_model() {
-    compare_topics("compact,delete").await;
+    compare_topics("compact,delete", false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mirrors_with_retention_agree_with_the_model() {
+    compare_topics("delete", true).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mirrors_with_both_policies_agree_with_the_model() {
+    compare_topics("compact,delete", true).await;
 }

@@ -45,6 +45,7 @@ impl Run {
             for from in [log.start, from] {
                 self.compare_records(index, from).await;
             }
+            self.compare_newest(index).await;
             offsets.push((PartitionId { topic: self.topic.id, index }, Some(from)));
         }
         let key = KEYS[self.random.random_range(0..KEYS.len())];
@@ -56,7 +57,7 @@ impl Run {
     }
 
     /// Returns the head and the body of the response.
-    async fn get(&self, path: &str) -> (String, String) {
+    pub(super) async fn get(&self, path: &str) -> (String, String) {
         let mut stream = TcpStream::connect((self.http.host(), self.http.port())).await.unwrap();
         let mut response = String::new();
         stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n").as_bytes()).await.unwrap();
@@ -72,7 +73,7 @@ impl Run {
         records.map(|record| (offset(&record), record["value"].as_str().map(str::to_owned))).collect()
     }
 
-    async fn compare_records(&mut self, partition: u32, from: u64) {
+    pub(super) async fn compare_records(&mut self, partition: u32, from: u64) {
         let log = &self.logs[partition as usize];
         let expected = log.readable(from);
         let end = log.stable_end();
@@ -99,6 +100,13 @@ impl Run {
         }
     }
 
+    pub(super) async fn compare_newest(&self, partition: u32) {
+        const COUNT: usize = 3;
+        let all = self.logs[partition as usize].readable(0);
+        let newest = self.get_records(&format!("records?partition={partition}&from=-{COUNT}")).await;
+        assert_eq!(newest, all[all.len().saturating_sub(COUNT)..], "{partition}");
+    }
+
     /// Reads as a Kafka consumer. One of version 4 would deliver the markers at or after its position.
     async fn consume(&mut self, version: i16, partition: u32, offsets: std::ops::Range<u64>) -> Vec<Seen> {
         let mut position = offsets.start.cast_signed();
@@ -110,7 +118,7 @@ impl Run {
             let from = position;
             while !batches.is_empty() {
                 let number = |at: usize| i32::from_be_bytes(batches[at..at + 4].try_into().unwrap());
-                let base_offset = i64::from(number(4));
+                let base_offset = i64::from_be_bytes(batches[..8].try_into().unwrap());
                 let length = number(8);
                 let last_offset_delta = number(23);
                 let batch = batches.split_to(12 + length as usize);
@@ -130,7 +138,7 @@ impl Run {
     }
 
     /// As in Kafka, a lookup may find a marker or a record that is not committed.
-    async fn compare_time(&mut self, ms: i64) {
+    pub(super) async fn compare_time(&mut self, ms: i64) {
         let log = &self.logs[0];
         let name = &self.topic.name;
         let native = self.sdk.offset_by(name, 0, OffsetQuery::AtTime { ms }, TimeKind::Timestamp).await.unwrap();
@@ -148,7 +156,7 @@ impl Run {
         );
     }
 
-    async fn compare_key(&self, key: &'static str) {
+    pub(super) async fn compare_key(&self, key: &'static str) {
         let log = &self.logs[partition_of_key(key.as_bytes(), self.topic.config.partitions) as usize];
         let stream = self.sdk.key(&self.topic.name, key);
         let path = format!("/v1/topics/{}/keys/{key}", self.topic.name);
@@ -167,7 +175,7 @@ impl Run {
         assert_eq!(head.contains("quorate-searched-partition:"), !self.options.has_key_index());
     }
 
-    async fn compare_table(&self, key: &str) {
+    pub(super) async fn compare_table(&self, key: &str) {
         if self.logs.iter().any(|log| log.holds_back(None)) {
             timeout(SECOND, self.get_records("table")).await.unwrap_err();
             let (_, page) = self.get(&format!("/console/topics/{}", self.topic.name)).await;
@@ -202,7 +210,7 @@ impl Run {
             (serde_json::from_str::<Value>(&listed).unwrap()[0]["lag"] == total && sum as u64 == total).then_some(())
         })
         .await;
-        self.sdk.reset_group(&group(), &[(offsets[0].0, Some(1 << 40))]).await.unwrap();
+        self.sdk.reset_group(&group(), &[(offsets[0].0, Some(1 << 60))]).await.unwrap();
         assert!(self.get("/v1/groups").await.1.contains(r#""lag":null"#));
         until("the metrics report the offset beyond the end", async || {
             self.get("/metrics").await.1.contains("group_offsets_beyond_end 1.0")

@@ -11,6 +11,8 @@ use quorate_record::{BatchBuilder, Compression, ProducerStamp, Record, filler};
 use super::producer::{COMMITTED, ID, OK, OLDEST, Producer, TOPIC, UNCOMMITTED, V1, V2, fetching, read, start};
 use crate::{
     client::{Client, FETCH, PATIENCE, PRODUCE, batch, fetch, leader_epoch, produce, records},
+    mirrors,
+    server::Server,
     support::until,
 };
 
@@ -172,4 +174,27 @@ async fn the_batch_that_stands_for_a_marker_has_its_leader_epoch() {
     let marker = from(1).await;
     assert_eq!(marker, filler(1, 1, leader_epoch(&record)));
     server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_writes_to_a_mirror_only_after_its_promotion() {
+    for versions in [V1, V2] {
+        let server = Server::start().await;
+        let sdk = server.sdk().await;
+        let topic = mirrors::create(&sdk, TOPIC, mirrors::mirrored()).await;
+        mirrors::copy(&sdk, mirrors::first_partition(&topic), 0..5, Vec::new().into(), 0).await.unwrap();
+        let mut producer = Producer::start(&server.address, ID, versions).await;
+        if versions == V1 {
+            assert_eq!(producer.add(TOPIC, &[0]).await, [OK]);
+        }
+        assert_eq!(producer.produce(0, "early").await, Err(ErrorCode::POLICY_VIOLATION));
+        assert_eq!(producer.end(false).await, OK);
+        // A marker would be a local write.
+        mirrors::copy(&sdk, mirrors::first_partition(&topic), 5..7, Vec::new().into(), 0).await.unwrap();
+        mirrors::promote(&sdk, &topic, None).await;
+        assert_eq!(producer.write(0, "late").await, 7);
+        assert_eq!(producer.end(true).await, OK);
+        until("the record is committed", async || read(&mut producer.client, 0, COMMITTED).await == ["late"]).await;
+        server.stop().await;
+    }
 }
