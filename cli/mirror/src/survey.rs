@@ -116,6 +116,16 @@ impl Mirror {
         Ok(Surveyed { name, source, target })
     }
 
+    /// Returns a topic that has just been created. A lookup may reach a node that does not know it yet.
+    pub(crate) async fn look_up_created(&self, name: &TopicName) -> Result<TargetTopic, quorate::Error> {
+        let found = self.look_up(name).await?;
+        if matches!(found, TargetTopic::Mirror(_)) {
+            return Ok(found);
+        }
+        let listed = self.mirrors().list().await?.into_iter().find(|mirror| mirror.name == *name);
+        Ok(listed.map_or(found, TargetTopic::Mirror))
+    }
+
     /// Returns what the target has under a name.
     pub(crate) async fn look_up(&self, name: &TopicName) -> Result<TargetTopic, quorate::Error> {
         let topic = match self.target.topic(name).await {

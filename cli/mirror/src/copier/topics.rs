@@ -131,7 +131,7 @@ impl Copier<'_> {
             let created = match self.mirror.target.create_topic_with_options(&name, config, options).await {
                 // Another copier may have created it.
                 Err(error) if error.code() != Some(ErrorCode::TopicExists) => Err(error),
-                _ => self.mirror.look_up(&name).await,
+                _ => self.mirror.look_up_created(&name).await,
             };
             match created {
                 Ok(target) => topic.target = target,
