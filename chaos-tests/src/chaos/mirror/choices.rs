@@ -41,6 +41,17 @@ pub(super) enum Accident {
     MissedTombstones,
 }
 
+impl Accident {
+    /// Returns a part of the message with which a partition stops.
+    pub(super) fn reason(self) -> &'static str {
+        match self {
+            Self::Truncation => "lost or replaced",
+            Self::Recreation => "created again",
+            Self::MissedTombstones => "removed tombstones",
+        }
+    }
+}
+
 /// The choices of a seed for the mirror.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Choices {

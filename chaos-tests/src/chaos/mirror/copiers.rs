@@ -33,6 +33,8 @@ const PAUSE_MS_MAX: u64 = 6_000;
 const DOWN_MS_MAX: u64 = 3_000;
 /// A read of more bytes from the source is usually a response with records.
 const RECORDS_BYTES_MIN: usize = 200;
+/// Faults may keep a copier from starting, but not with these errors.
+const FALSE_REASONS: [&str; 2] = ["no topic of the source matches", "is not a mirror"];
 
 /// Starts a copier again and again, until it ends by itself.
 pub(super) fn run(scene: &Scene, number: u64) {
@@ -48,6 +50,12 @@ pub(super) fn run(scene: &Scene, number: u64) {
             }
         };
         match scene.run_process(life) {
+            Some(Err(why))
+                if FALSE_REASONS.iter().any(|reason| why.contains(reason))
+                    && scene.state().promotion == Promotion::NotBegun =>
+            {
+                return scene.report(&format!("a copier has ended for a false reason: {why}"));
+            }
             Some(Err(why)) => tracing::info!(number, why, "a copier has ended"),
             Some(Ok(())) if scene.state().promotion == Promotion::NotBegun => {
                 return scene.report("a copier has ended without a promotion");

@@ -213,9 +213,12 @@ impl Operator<'_> {
                 is_forced |= self.wait_for_copy().await?;
             }
         }
-        match is_forced {
-            true => self.force().await?,
-            false => self.promote().await?,
+        if !is_forced {
+            self.promote().await?;
+            is_forced = !self.is_complete.get();
+        }
+        if is_forced {
+            self.force().await?;
         }
         self.scene.state().promotion = Promotion::Done;
         let kind = if is_forced { "forced" } else { "checked" };
@@ -244,19 +247,16 @@ impl Operator<'_> {
             for (index, original) in (0..count).zip(&originals) {
                 let progress = stored.partitions.get(index as usize).ok_or("a partition is missing")?;
                 let end = self.target.position(&topic, index).await?.end_offset;
-                let reason = match accident {
-                    Some(Accident::Truncation) if index == 0 && cut_offset.is_some_and(|cut| cut < end) => {
-                        "lost or replaced"
-                    }
-                    Some(Accident::Recreation) => "created again",
-                    Some(Accident::MissedTombstones) => "tombstones",
-                    _ => "",
-                };
+                let was_cut = index == 0 && cut_offset.is_some_and(|cut| cut < end);
+                let reason =
+                    accident.filter(|accident| *accident != Accident::Truncation || was_cut).map(Accident::reason);
                 let problem =
                     progress.problem.as_ref().filter(|_| progress.state(stored.now_ms) == MirrorState::Stopped);
                 let source_end = original.bounds().high_watermark;
                 match problem {
-                    Some(problem) if !reason.is_empty() && problem.message.contains(reason) => stop = Some(index),
+                    Some(problem) if reason.is_some_and(|reason| problem.message.contains(reason)) => {
+                        stop = Some(index)
+                    }
                     None if end == source_end && accident != Some(Accident::Recreation) => {
                         let read = self.target.read(&topic, index, u64::MAX, ClientKind::Quorate).await?;
                         self.source.borrow().truth(index).map_or(Ok(()), |truth| truth.check_current(&read))?;
@@ -282,19 +282,26 @@ impl Operator<'_> {
         }
     }
 
+    /// Promotes the mirror with all checks, unless a slower copier or the promotion itself notices an accident.
     async fn promote(&self) -> Result<(), String> {
-        if self.scene.choices.accident.is_none() {
+        let accident = self.source.borrow().accident();
+        if accident.is_none() {
             self.source.borrow_mut().open_transaction();
             self.expect_no_promotion("an open transaction").await?;
             self.stop_traffic();
         }
         self.repeat_promotion(async || {
             let mirror = self.scene.mirror(self.scene.kafka.client(), self.target.client.clone())?;
-            mirror.promote(QUIET_TIME, || ()).await.map(drop).map_err(text)
+            match mirror.promote(QUIET_TIME, || ()).await.map_err(text) {
+                Ok(_) => self.is_complete.set(true),
+                Err(why) if accident.is_some_and(|accident| why.contains(accident.reason())) => {
+                    self.scene.tell("the promotion found a stop");
+                }
+                Err(why) => return Err(why),
+            }
+            Ok(())
         })
-        .await?;
-        self.is_complete.set(true);
-        Ok(())
+        .await
     }
 
     async fn force(&self) -> Result<(), String> {

@@ -6,7 +6,6 @@ use bytes::{Buf, Bytes};
 use quorate::{
     Address, Client, DecodeLimits, PartitionId, TopicInfo, decode_batch,
     mirror::{MirrorPosition, Mirrors},
-    split_batches,
 };
 use quorate_kafka_client::{ClientConfig, KafkaClient};
 use tokio::time::timeout;
@@ -23,6 +22,7 @@ use crate::{
 
 const READ_BYTES: usize = 16 << 10;
 /// The positions of fields in the header of a batch, and two of its attributes.
+const LENGTH_AT: usize = 8;
 const ATTRIBUTES_AT: usize = 21;
 const LAST_OFFSET_DELTA_AT: usize = 23;
 const LOG_APPEND_TIME: u16 = 0x08;
@@ -87,9 +87,10 @@ fn kafka_client(servers: &KafkaServers) -> Result<KafkaClient, String> {
 }
 
 /// Like standard clients, moves the position past control batches without delivering them.
-fn decode(batches: Bytes, read: &mut Read) -> Result<(), String> {
-    for batch in split_batches(batches) {
-        let batch = batch.map_err(text)?;
+fn decode(mut batches: Bytes, read: &mut Read) -> Result<(), String> {
+    // The client returns only whole batches.
+    while !batches.is_empty() {
+        let batch = batches.split_to(LENGTH_AT + size_of::<u32>() + (&batches[LENGTH_AT..]).get_u32() as usize);
         let attributes = (&batch[ATTRIBUTES_AT..]).get_u16();
         let end = (&batch[..]).get_u64() + u64::from((&batch[LAST_OFFSET_DELTA_AT..]).get_u32()) + 1;
         if attributes & CONTROL == 0 {
