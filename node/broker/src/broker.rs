@@ -57,7 +57,7 @@ pub struct Broker {
     pub(crate) parked_fetches: Arc<Budget>,
     pub(crate) fetch_sessions: Arc<Budget>,
     /// Refreshes the metadata for appends to mirrors.
-    pub(crate) mirror_refresh: crate::partitions::append::read_only::SharedRefresh,
+    pub(crate) mirror_refresh: Arc<crate::metadata_refresh::SharedRefresh>,
 }
 
 impl Broker {
@@ -85,7 +85,7 @@ impl Broker {
             fetch_bytes: Budget::new(limits.fetch_bytes_in_flight),
             parked_fetches: Budget::new(PARKED_FETCHES_MAX),
             fetch_sessions: Budget::new(FETCH_SESSION_BYTES_MAX),
-            mirror_refresh: Default::default(),
+            mirror_refresh: Arc::default(),
             cluster,
         })
     }

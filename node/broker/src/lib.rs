@@ -29,6 +29,7 @@ pub mod key_reads;
 pub mod limits;
 pub mod load;
 mod locate;
+mod metadata_refresh;
 pub mod partitions;
 pub mod quotas;
 pub mod session;

@@ -16,7 +16,8 @@ use crate::{access::Access, errors};
 /// The time for which a listing waits for the newest metadata.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Returns the mirrors that the client can see. A copier takes a missing one for promoted, so the list is never outdated.
+/// Returns the mirrors that the client can see. A copier takes a missing one for promoted, so the list is never
+/// outdated.
 pub async fn list(joined: &Arc<JoinedNode>, access: &Access) -> Result<Vec<MirrorInfo>, ApiError> {
     if !joined.refresh_metadata(REFRESH_TIMEOUT).await {
         let message =

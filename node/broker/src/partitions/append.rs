@@ -9,7 +9,7 @@ mod admitted;
 mod audit;
 mod condition;
 pub mod mirrored;
-pub(crate) mod read_only;
+mod read_only;
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
@@ -221,7 +221,8 @@ fn check_batch(
     })
 }
 
-/// Reserves disk space and memory for batches, the latter from `claimed` if given and otherwise from the client's budget.
+/// Reserves disk space and memory for batches, the latter from `claimed` if given and otherwise from the client's
+/// budget.
 fn reserve(
     joined: &JoinedNode,
     session: &ClientSession,
