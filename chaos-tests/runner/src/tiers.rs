@@ -29,6 +29,7 @@ const RULES: &[(&str, Tier)] = &[
     ("chaos-tests/tests/simulated archive::", Ci),
     ("chaos-tests/tests/simulated damage::", Ci),
     ("chaos-tests/tests/simulated metadata_log::", Ci),
+    ("chaos-tests/tests/simulated mirror::stops::", Ci),
     ("chaos-tests/tests/simulated move_steps::", Ci),
     ("log-engine/tests/engine model::", Ci),
     ("log-engine/tests/engine replay::a_crash_after_any_operation_loses_nothing_acknowledged_with", Ci),

@@ -21,6 +21,7 @@ mod large_cluster;
 mod leader_loss;
 mod membership;
 mod metadata_log;
+mod mirror;
 mod missing_node;
 mod move_steps;
 mod overload;

@@ -103,7 +103,13 @@ impl KafkaClient {
     /// a tokio runtime.
     #[must_use]
     pub fn subscribe(&self, leader: &Leader, offset: u64) -> Subscription {
-        self.0.fetchers.subscribe(leader, offset)
+        self.0.fetchers.subscribe(leader, offset, crate::fetch::PARTITION_BYTES_MAX)
+    }
+
+    /// Like [`subscribe`](Self::subscribe), with small fetches: for a caller that needs only the first batch.
+    #[must_use]
+    pub fn probe(&self, leader: &Leader, offset: u64) -> Subscription {
+        self.0.fetchers.subscribe(leader, offset, crate::fetch::PROBE_BYTES_MAX)
     }
 
     /// Returns the sorted names of the visible groups. Fails if a broker does not respond.

@@ -76,7 +76,8 @@ async fn step(connection: &mut Connection, login: &Login, message: String) -> Re
         return Ok(response);
     }
     // A broker may quote what it received.
-    let message = response.error_message.filter(|message| !message.is_empty() && !message.contains(&login.password));
+    let is_safe = |quoted: &String| !quoted.is_empty() && !quoted.contains(&login.password);
+    let message = response.error_message.filter(is_safe);
     Err(match message {
         Some(message) => failed(&connection.address, format_args!("it reports \"{message}\"")),
         None => failed(&connection.address, "it rejected the user name or password"),

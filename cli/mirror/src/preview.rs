@@ -136,7 +136,7 @@ impl Mirror {
             let leader = self.source.leader(&name.to_string(), index).await?;
             let bounds = self.source.bounds(&leader).await?;
             if index == 0 {
-                self.source.subscribe(&leader, bounds.high_watermark).next().await?;
+                self.source.probe(&leader, bounds.high_watermark).next().await?;
             }
             Ok(bounds.high_watermark.saturating_sub(bounds.log_start))
         };

@@ -22,8 +22,13 @@ impl Selection {
     pub fn has_topic(&self, name: &TopicName) -> bool {
         const INTERNAL: &str = "__";
         let is_internal = name.topic.as_str().starts_with(INTERNAL);
+        let includes_internal = |pattern: &TopicPattern| match &pattern.topic {
+            NamePattern::Exactly(_) => true,
+            NamePattern::Prefix(prefix) => prefix.starts_with(INTERNAL),
+            NamePattern::Any => false,
+        };
         let mut matching = self.topics.iter().filter(|pattern| pattern.holds(name));
-        !name.is_system() && matching.any(|pattern| !is_internal || pattern.topic.to_string().starts_with(INTERNAL))
+        !name.is_system() && matching.any(|pattern| !is_internal || includes_internal(pattern))
     }
 
     /// Returns the topics that are named without a wildcard.

@@ -44,7 +44,7 @@ impl Fetchers {
         Self { connector, memory: Arc::new(Semaphore::new(MEMORY_BYTES)), running: Mutex::default() }
     }
 
-    pub(crate) fn subscribe(&self, leader: &Leader, offset: u64) -> Subscription {
+    pub(crate) fn subscribe(&self, leader: &Leader, offset: u64, bytes_max: i32) -> Subscription {
         let mut running = self.running.lock();
         running.retain(|_, fetchers| {
             fetchers.retain(|fetcher| fetcher.strong_count() > 0);
@@ -60,7 +60,7 @@ impl Fetchers {
             fetcher
         });
         let inbox = Arc::new(Inbox::default());
-        let id = fetcher.update(|session| session.subscribe(leader, offset, inbox.clone()));
+        let id = fetcher.update(|session| session.subscribe(leader, offset, bytes_max, inbox.clone()));
         Subscription { fetcher, partition: leader.partition.clone(), id, inbox }
     }
 

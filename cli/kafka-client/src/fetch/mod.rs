@@ -12,4 +12,5 @@ mod subscription;
 
 pub(crate) use fetcher::Fetchers;
 pub use inbox::{AbortedTransaction, Fetched};
+pub(crate) use session::{PARTITION_BYTES_MAX, PROBE_BYTES_MAX};
 pub use subscription::Subscription;

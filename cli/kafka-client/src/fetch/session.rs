@@ -33,7 +33,9 @@ pub(super) const SHORT_WAIT: Duration = Duration::from_millis(5);
 /// Slightly less than two long waits, so that every second one confirms.
 const CONFIRMATION_INTERVAL: Duration = Duration::from_millis(900);
 const RESPONSE_BYTES_MAX: i32 = 8 << 20;
-const PARTITION_BYTES_MAX: i32 = 4 << 20;
+pub(crate) const PARTITION_BYTES_MAX: i32 = 4 << 20;
+/// The limit of a subscription that is only interested in its first batch.
+pub(crate) const PROBE_BYTES_MAX: i32 = 64 << 10;
 
 pub(super) struct Session {
     address: Address,
@@ -76,11 +78,11 @@ impl Session {
     }
 
     /// Adds a subscription to a partition that has none. Returns its id.
-    pub(super) fn subscribe(&mut self, leader: &Leader, offset: u64, inbox: Arc<Inbox>) -> u64 {
+    pub(super) fn subscribe(&mut self, leader: &Leader, offset: u64, bytes_max: i32, inbox: Arc<Inbox>) -> u64 {
         self.subscription_count += 1;
         let offset = i64::try_from(offset).unwrap_or(i64::MAX);
         let position = Position { subscription: self.subscription_count, topic_id: leader.topic_id, offset };
-        let slot = Slot { position, leader_epoch: leader.epoch, inbox, bounds: None, served_at: None };
+        let slot = Slot { position, leader_epoch: leader.epoch, bytes_max, inbox, bounds: None, served_at: None };
         self.slots.insert(leader.partition.clone(), slot);
         self.changed.insert(leader.partition.clone());
         position.subscription
@@ -244,7 +246,7 @@ fn topics_of(slots: &[(&Partition, &Slot)]) -> Vec<FetchRequestTopic> {
             partition: partition.index,
             current_leader_epoch: slot.leader_epoch,
             fetch_offset: slot.position.offset,
-            partition_max_bytes: PARTITION_BYTES_MAX,
+            partition_max_bytes: slot.bytes_max,
             ..Default::default()
         };
         ((&*partition.topic, slot.position.topic_id), request)

@@ -14,6 +14,7 @@ use crate::{Bounds, Error, coalescer::Partition, error::check};
 pub(super) struct Slot {
     pub(super) position: Position,
     pub(super) leader_epoch: i32,
+    pub(super) bytes_max: i32,
     pub(super) inbox: Arc<Inbox>,
     /// The offsets that were last delivered.
     pub(super) bounds: Option<Bounds>,

@@ -12,8 +12,8 @@ use tokio::time::timeout;
 use super::{Interruption, ranges::unreadable};
 use crate::identity::SourceId;
 
-/// The time that the source has to return the last copied record.
-const LAST_RECORD_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time that the source has to return the last copied record. Other partitions may have their turns first.
+const LAST_RECORD_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Returns the offsets of the source, if it continues a copy at `position`. That must have been read first.
 pub(crate) async fn check_continuity(
@@ -59,7 +59,7 @@ pub(crate) async fn check_continuity(
 /// or a new topic of the same name, even if no ID and no epoch has changed.
 async fn compare_record(source: &KafkaClient, leader: &Leader, copied: RecordDigest) -> Result<(), Interruption> {
     let offset = copied.offset;
-    let mut subscription = source.subscribe(leader, offset);
+    let mut subscription = source.probe(leader, offset);
     loop {
         let mut fetched = subscription.next().await?;
         if fetched.last_stable <= offset {

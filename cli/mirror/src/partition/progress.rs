@@ -23,7 +23,7 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// Continues from what earlier copiers have reported. A problem that is not final is found again if it persists.
+    /// Continues from what earlier copiers have reported.
     pub(crate) fn resume(stored: MirrorProgress) -> Self {
         Self { report: stored, is_verified: false, awaited: None }
     }
@@ -66,7 +66,9 @@ impl Progress {
         if has_advanced {
             report.advanced_at_ms = Some(now_ms);
         }
-        if report.final_problem().is_some() {
+        // A stop lasts until the copy advances.
+        let lasts_from = if has_advanced { Severity::Final } else { Severity::Stopped };
+        if report.problem.as_ref().is_some_and(|problem| problem.severity >= lasts_from) {
             return;
         }
         report.problem = (!has_advanced).then(|| {
@@ -76,6 +78,16 @@ impl Progress {
             };
             MirrorProblem { severity: Severity::Transient, message }
         });
+    }
+
+    /// Records that the source has further records, but has filled its response with those of other partitions.
+    pub(super) fn wait_for_turn(&mut self, source: Observation, now_ms: i64) {
+        self.report.source_end_offset = source.high_watermark;
+        self.awaited.get_or_insert(source);
+        if self.report.problem.as_ref().is_none_or(|problem| problem.severity == Severity::Transient) {
+            self.report.advanced_at_ms = Some(now_ms);
+            self.report.problem = None;
+        }
     }
 
     /// Records why an attempt has ended.

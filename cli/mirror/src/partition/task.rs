@@ -92,6 +92,8 @@ struct Copied {
     end_offset: u64,
     /// The time at which the first retained record was read; `None` without records.
     first_read_ms: Option<i64>,
+    /// The bytes that the copier had copied at the last response.
+    bytes_of_all_partitions: u64,
 }
 
 impl PartitionTask {
@@ -129,7 +131,8 @@ impl PartitionTask {
         let bounds = check_continuity(source, &leader, &self.source_id, &position).await?;
         self.progress.lock().begin_at(position.end_offset);
         let MirrorPosition { log_start_offset, end_offset, first_arrival_ms, .. } = position;
-        let mut copied = Copied { log_start_offset, end_offset, first_read_ms: first_arrival_ms };
+        let mut copied =
+            Copied { log_start_offset, end_offset, first_read_ms: first_arrival_ms, bytes_of_all_partitions: 0 };
         if bounds.log_start > copied.end_offset {
             self.skip_deleted(&mut copied, bounds.log_start).await?;
         }
@@ -205,8 +208,14 @@ impl PartitionTask {
             self.append(copied, CopiedRange { offsets, batches: Bytes::new(), source_epoch: -1, log_start_offset })
                 .await?;
         }
-        if fetched.batches.is_empty() {
-            self.progress.lock().advance(copied.end_offset, seen, now_ms());
+        let all_bytes = self.shared.copied_bytes.load(Relaxed);
+        let are_others_copied = std::mem::replace(&mut copied.bytes_of_all_partitions, all_bytes) < all_bytes;
+        match fetched.batches.is_empty() {
+            true if last_stable > copied.end_offset && are_others_copied => {
+                self.progress.lock().wait_for_turn(seen, now_ms())
+            }
+            true => self.progress.lock().advance(copied.end_offset, seen, now_ms()),
+            false => {}
         }
         Ok(())
     }

@@ -1,0 +1,121 @@
+//! Promotions, with and without the source.
+
+use std::time::Duration;
+
+use quorate::{Record, mirror::MirrorState};
+use quorate_fake_kafka::{Format, GroupKind};
+use quorate_mirror::{MirrorError, Promoted, force_promotion};
+use tokio::time::timeout;
+
+use super::{Setup, WITHIN, name, records};
+
+const QUIET_TIME: Duration = Duration::from_millis(200);
+
+impl Setup {
+    /// Promotes `orders`, and changes the source during the quiet time.
+    async fn promote_while(&self, change: impl FnOnce()) -> Result<Promoted, MirrorError> {
+        self.mirror().promote(QUIET_TIME, change).await
+    }
+
+    async fn assert_refused(&self, reason: &str, change: impl FnOnce()) {
+        let error = self.promote_while(change).await.unwrap_err();
+        assert!(matches!(error, MirrorError::NotReady(_)) && error.to_string().contains(reason), "{error}");
+        assert!(self.write().await.is_err());
+    }
+
+    /// Writes a record to `orders`, and returns its offset.
+    async fn write(&self) -> Result<u64, String> {
+        let producer = self.client.producer(&name("orders")).build().await.map_err(|error| error.to_string())?;
+        let delivery = producer.send(Record::new("local", 0).into()).await.map_err(|error| error.to_string())?;
+        delivery.await.map(|written| written.offset).map_err(|error| error.to_string())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_promotion_requires_a_complete_copy_of_an_unused_source() {
+    let setup = Setup::new(1).await;
+    let kafka = &setup.kafka;
+    let source = setup.source();
+    assert!(setup.promote_while(|| {}).await.unwrap_err().to_string().contains("has not been copied"));
+    let copier = setup.copier();
+    source.append(&records(0..10));
+    setup.wait_for_copy().await;
+    drop(copier);
+
+    source.append(&records(10..12));
+    setup.assert_refused("behind in partition 0 of orders (at offset 10 of 12)", || {}).await;
+    let mut copier = setup.copier();
+    source.append_in_transaction(&records(12..13), Format { producer_id: Some(1), ..Format::default() });
+    setup.assert_refused("open transactions in partition 0 of orders at offset 12", || {}).await;
+    source.abort(1);
+    kafka.commit_offset("billing", "orders", 0, 4, "");
+    for kind in [GroupKind::Classic, GroupKind::Consumer, GroupKind::Streams] {
+        kafka.set_members("billing", kind, &[&["orders"]]);
+        setup.assert_refused("have members in the source: billing", || {}).await;
+    }
+    kafka.set_members("billing", GroupKind::Classic, &[&["other"]]);
+    setup.assert_refused("has received records", || _ = source.append(&records(14..15))).await;
+    setup.assert_refused("committed new offsets", || kafka.commit_offset("billing", "orders", 0, 5, "")).await;
+    kafka.commit_pending_offset("billing", "orders", 0, 6, "");
+    setup.assert_refused("group billing", || {}).await;
+    kafka.end_pending_offsets("billing", true);
+    setup.assert_refused("2 in the source", || kafka.add_partitions("orders", 1)).await;
+    if crate::is_real_time() {
+        return;
+    }
+    setup.wait_for_copy_of("orders", 1).await;
+    setup.wait_for_copy().await;
+
+    // A transaction in another topic does not matter.
+    kafka.create_topic("other", 1);
+    kafka.commit_pending_offset("unrelated", "other", 0, 1, "");
+    kafka.commit_offset("early", "orders", 0, 2, "");
+    setup.commit_locally("early", 9).await;
+    kafka.commit_offset("billing", "orders", 0, 15, "");
+    let promoted = setup.promote_while(|| kafka.set_config("orders", "retention.ms", "123456")).await.unwrap();
+    assert_eq!((promoted.topics, promoted.local_groups), (vec![name("orders")], vec!["early".parse().unwrap()]));
+    assert_eq!((setup.offset("billing").await, setup.offset("early").await), (Some(15), Some(9)));
+    let topic = setup.client.topic(&name("orders")).await.unwrap();
+    assert_eq!(topic.config.retention_time, Some(Duration::from_millis(123_456)));
+    setup.write().await.unwrap();
+    timeout(WITHIN, &mut copier.task).await.unwrap().unwrap().unwrap();
+    assert_eq!(setup.promote_while(|| {}).await.unwrap().promoted_earlier, [name("orders")]);
+    setup.mirror().run(drop).await.unwrap();
+    assert_eq!(kafka.write_request_count(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_promotion_notices_another_log_of_the_same_length_without_a_copier() {
+    let setup = Setup::new(1).await;
+    let copier = setup.copier();
+    setup.source().append(&records(0..5));
+    setup.source().append(&records(5..10));
+    setup.wait_for_copy().await;
+    drop(copier);
+    setup.source().truncate(5, false);
+    setup.source().append(&records(105..110));
+    setup.assert_refused("the record at offset 9 differs", || {}).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_forced_promotion_needs_no_source_and_a_later_one_names_the_stranded_offsets() {
+    let setup = Setup::new(1).await;
+    setup.source().append(&records(0..10));
+    let mut copier = setup.copier();
+    setup.wait_for_state(MirrorState::Following).await;
+    (0..2).for_each(|broker| setup.kafka.stop_broker(broker));
+    setup.source().append(&records(10..13));
+
+    let forced = force_promotion(&setup.client, &setup.mirror().selection).await.unwrap();
+    let partition = &forced[0].partitions[0];
+    assert!(partition.end_offset == 10 && partition.delay.is_some(), "{partition:?}");
+    assert_eq!(setup.write().await, Ok(10));
+    let timeline = setup.client.timeline(&setup.client.topic(&name("orders")).await.unwrap()).await.unwrap();
+    assert!(timeline.contains(0, 0, 10) && !timeline.contains(0, 0, 11));
+    timeout(WITHIN, &mut copier.task).await.unwrap().unwrap().unwrap();
+    assert!(force_promotion(&setup.client, &setup.mirror().selection).await.unwrap().is_empty());
+
+    (0..2).for_each(|broker| setup.kafka.start_broker(broker));
+    let error = setup.promote_while(|| {}).await.unwrap_err().to_string();
+    assert!(error.contains("10 to 12 in partition 0 of orders"), "{error}");
+}
