@@ -3,6 +3,7 @@
 mod archive;
 pub(crate) mod catalog;
 mod compaction;
+mod mirrors;
 pub(crate) mod prometheus_text;
 pub(crate) mod requests;
 mod samples;
@@ -36,7 +37,12 @@ pub(crate) fn render(broker: &Broker) -> String {
         collect_load(&mut samples, broker);
         archive::collect(&mut samples, broker, joined);
         let mut series = topics::TopicSeries::take(broker, joined);
-        let mut unused = series.unused();
+        let mirrors = mirrors::MirrorSeries::take(broker, joined);
+        // Mirrors come first, because their alerts have no other source.
+        series.make_room(mirrors.count());
+        let mut unused = series.unused() - mirrors.count();
+        series.left_out += mirrors.left_out;
+        mirrors.collect(&mut samples);
         series.left_out += transactions::collect(&mut samples, joined, &mut unused);
         series.left_out += compaction::collect(&mut samples, joined, unused);
         series.collect(&mut samples);

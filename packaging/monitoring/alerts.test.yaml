@@ -119,6 +119,9 @@ tests:
       - { series: 'quorate_oldest_transaction_age_seconds{job="quorate", instance="n1"}', values: "1x60 0+60x5 1x115" }
       # The store is down for five minutes.
       - { series: 'quorate_archive_lag_seconds{job="quorate", instance="n1"}', values: "5x60 0+60x5 5x115" }
+      # The copier of a mirror is restarted.
+      - { series: 'quorate_mirror_partitions{job="quorate", instance="n1", topic="orders", state="stale"}', values: "0x60 4x3 0x117" }
+      - { series: 'quorate_mirror_partitions{job="quorate", instance="n1", topic="orders", state="copying"}', values: "4x60 0x120" }
     promql_expr_test:
       - expr: count_over_time(ALERTS{alertstate="firing"}[3h])
         eval_time: 3h
@@ -134,3 +137,17 @@ tests:
         eval_time: 40m
         exp_samples:
           - { labels: '{instance="n1"}', value: 1 }
+
+  - name: one mirror has stopped, and another one is stale while its coordinator changes
+    interval: 1m
+    input_series:
+      - { series: 'quorate_mirror_partitions{job="quorate", instance="n1", topic="orders", state="stopped"}', values: "0 1x10" }
+      - { series: 'quorate_mirror_partitions{job="quorate", instance="n1", topic="orders", state="stale"}', values: "0x11" }
+      - { series: 'quorate_mirror_partitions{job="quorate", instance="n1", topic="prices", state="stale"}', values: "0 2x5 stale" }
+      - { series: 'quorate_mirror_partitions{job="quorate", instance="n2", topic="prices", state="stale"}', values: "_x7 2x4" }
+    promql_expr_test:
+      - expr: count by (alertname, topic) (ALERTS{alertname=~"QuorateMirror.*", alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="QuorateMirrorStopped", topic="orders"}', value: 1 }
+          - { labels: '{alertname="QuorateMirrorStale", topic="prices"}', value: 1 }

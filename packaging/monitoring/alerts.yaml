@@ -161,6 +161,22 @@ groups:
           summary: "The archive has the condition {{ $labels.kind }}"
           action: "`quorate cluster health` names the object or the reason. After damage, put the object back or run `quorate archive repair`."
 
+      - alert: QuorateMirrorStopped
+        expr: max by (job, topic) (quorate_mirror_partitions{state="stopped"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Partitions of mirror {{ $labels.topic }} are no longer copied"
+          action: "`quorate mirror status` shows the partitions, the reason and what to do. Act before the source's retention deletes the missing records."
+
+      - alert: QuorateMirrorStale
+        expr: max by (job, topic) (quorate_mirror_partitions{state="stale"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Partitions of mirror {{ $labels.topic }} have made no progress for five minutes"
+          action: "Check that `quorate mirror run` is running and reaches the source. `quorate mirror status` shows its last error."
+
       # The conditions that have no rule of their own, except those that an operator may have chosen, such as open_to_everyone.
       - alert: QuorateNodeCondition
         expr: max by (job, kind) (quorate_condition{kind=~"certificate.*|client_.*|clock|duplicate_node|journal|key_index|listener_missing|metadata_stopped|open_files|removal_waits|shared_address|still_leads"}) > 0

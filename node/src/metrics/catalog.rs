@@ -174,6 +174,16 @@ catalog! {
         COMPACTION_REMOVED_RECORDS: Counter "compaction_removed_records" []
             "Records that completed passes have removed";
     }
+    "Mirrors" {
+        MIRROR_PARTITIONS: Gauge "mirror_partitions" [topic, state]
+            "Partitions of a mirror by state: following, copying (more than a minute behind), stale (no progress for a \
+             minute) or stopped; reported by the mirror's coordinator";
+        MIRROR_LAG_OFFSETS: Gauge "mirror_lag_offsets" [topic]
+            "Offsets by which all partitions of a mirror were behind the source at the last report of a copier";
+        MIRROR_DELAY_SECONDS: Gauge "mirror_delay_seconds" [topic]
+            "The longest time for which the source may have accepted records that a partition lacks; absent until all \
+             partitions have caught up once";
+    }
     "Transactions" {
         TRANSACTIONS_COMMITTED: Counter "transactions_committed" []
             "Transactions that this node has committed as a coordinator; one may count twice if its coordinator \

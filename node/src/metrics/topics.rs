@@ -76,6 +76,15 @@ impl TopicSeries {
         SERIES_MAX - 2 * self.topics.len() - self.lags.len()
     }
 
+    /// Omits series until the limit allows `count` further ones.
+    pub(super) fn make_room(&mut self, count: usize) {
+        let unused = self.unused();
+        let allowed = SERIES_MAX.saturating_sub(count);
+        self.topics.truncate(allowed / 2);
+        self.lags.truncate(allowed - 2 * self.topics.len());
+        self.left_out += self.unused() - unused;
+    }
+
     pub(super) fn collect(self, samples: &mut Samples) {
         for (topic, size) in &self.topics {
             samples.add(&catalog::TOPIC_RECORDS, &[topic], size.records as f64);
@@ -168,10 +177,12 @@ mod tests {
 
     #[test]
     fn there_are_not_too_many() {
-        let many = series(SERIES_MAX as u64);
+        let mut many = series(SERIES_MAX as u64);
         assert_eq!((many.topics.len(), many.lags.len(), many.left_out), (1, SERIES_MAX - 2, 2 + 3));
         assert_eq!((many.unused(), series(1).unused()), (0, SERIES_MAX - 3));
         assert_eq!(many.lags.first().map(|(labels, _)| labels[0].as_str()), Some("group-00000"));
+        many.make_room(6);
+        assert_eq!((many.unused(), many.left_out), (6, 2 + 3 + 6));
     }
 
     #[test]
