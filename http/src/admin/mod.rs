@@ -3,7 +3,7 @@
 //!
 //! * `start.rs`: the getting-started text at `/`. `session.rs`: browser sessions.
 //! * `topics.rs`, `settings.rs`: topics and their settings. `partitions.rs`: trimming and recovery.
-//! * `compaction.rs`: the state of compaction, and requested passes.
+//! * `compaction.rs`: the state of compaction, and requested passes. `mirrors.rs`: the status of mirrors.
 //! * `archive.rs`: the backup, and the sizes of tiered topics. `transactions.rs`: open transactions.
 //! * `groups.rs`, `offsets.rs`, `lag.rs`: consumer groups, their offsets and their lag.
 //! * `nodes.rs`, `cluster.rs`: nodes and the cluster.
@@ -15,6 +15,7 @@ mod compaction;
 mod fields;
 mod groups;
 mod lag;
+mod mirrors;
 mod nodes;
 mod offsets;
 mod options;
@@ -48,6 +49,7 @@ pub(crate) fn routes() -> OpenApiRouter<Shared> {
         .routes(routes!(partitions::recover))
         .routes(routes!(compaction::compaction))
         .routes(routes!(compaction::compact))
+        .routes(routes!(mirrors::list))
         .routes(routes!(archive::status))
         .routes(routes!(archive::points))
         .routes(routes!(archive::storage))

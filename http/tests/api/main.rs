@@ -12,6 +12,7 @@ mod draining;
 mod group_names;
 mod keys;
 mod limits;
+mod mirrors;
 mod outages;
 mod protocol;
 mod proxy;

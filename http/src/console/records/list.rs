@@ -8,7 +8,7 @@ use axum::{
     response::Response,
 };
 use maud::{Markup, html};
-use quorate::{PartitionIndex, TimeKind, TopicInfo, TopicName, Unreadable};
+use quorate::{PartitionIndex, TimeKind, TopicInfo, TopicName, TopicOptions, Unreadable};
 use quorate_views::{NamedFields, open_transactions};
 
 use super::{
@@ -48,20 +48,26 @@ pub(super) async fn show(
     Path(topic): Path<String>,
     fields: Fields,
 ) -> Response {
-    let topic = async { Ok::<_, Problem>(caller.client.topic(&named(&topic)?).await?) };
-    let (topic, rights) = match tokio::try_join!(topic, Rights::of(&caller)) {
+    let topic = async {
+        let topic = caller.client.topic(&named(&topic)?).await?;
+        let options = caller.client.topic_options(&topic).await?;
+        Ok::<_, Problem>((topic, options))
+    };
+    let ((topic, options), rights) = match tokio::try_join!(topic, Rights::of(&caller)) {
         Ok(found) => found,
         Err(problem) => return layout::problem_page(&caller, Section::Topics, &problem),
     };
-    let (status, found) = match find(&shared, &caller, &topic, &fields).await {
+    let (status, found) = match find(&shared, &caller, &topic, &options, &fields).await {
         Ok(found) => (StatusCode::OK, found),
         Err(problem) => {
             let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
             (status, html! { p.problem role="alert" { (text(&problem.detail)) } })
         }
     };
-    let may_write = rights.may_append(&topic.name);
+    let mirror = topics::mirror_section(&caller, &topic, &options).await;
+    let may_write = rights.may_append(&topic.name) && !options.is_mirror();
     let content = html! {
+        (mirror)
         (form(&topic, &fields, may_write))
         (found)
         script type="module" src=(assets::FOLLOW.path) {}
@@ -78,7 +84,13 @@ pub(super) async fn redirect(caller: Caller, Path(topic): Path<String>, RawQuery
     layout::page_or_problem(&caller, Section::Topics, page)
 }
 
-async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fields) -> Result<Markup, Problem> {
+async fn find(
+    shared: &Shared,
+    caller: &Caller,
+    topic: &TopicInfo,
+    options: &TopicOptions,
+    fields: &Fields,
+) -> Result<Markup, Problem> {
     let request = Request::read(topic, fields, now_ms())?;
     let is_search = request.is_search();
     let begin = begin(fields)?;
@@ -111,7 +123,6 @@ async fn find(shared: &Shared, caller: &Caller, topic: &TopicInfo, fields: &Fiel
     });
     let older = if plan.walk == Walk::Forward { plan.older(topic) } else { None };
     let Plan { walk, lanes, before } = plan;
-    let options = caller.client.topic_options(topic).await?;
     let is_compacted = options.is_compacted();
     let own_key = request.key().filter(|_| request.is_in_partition_of_key()).map(|key| key.to_owned().into());
     let current = match &own_key {

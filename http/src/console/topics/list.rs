@@ -183,13 +183,14 @@ impl<'a> Row<'a> {
 
     fn show(&self, line: Markup, options: Option<&TopicOptions>) -> Markup {
         let config = &self.topic.config;
+        let has_gaps = options.is_none_or(|options| options.is_compacted() || options.is_mirror());
         html! {
             tr #(format!("topic-{}", self.topic.id)) {
                 th scope="row" { a href=(address(&self.topic.name)) { (text(&self.topic.name.to_string())) } }
-                td { (self.trouble.show()) }
+                td { (self.trouble.show()) @if options.is_some_and(TopicOptions::is_mirror) { " " span.state.off { "mirror" } } }
                 td.n { (rate(self.rate.records)) }
                 td { (line) }
-                td.n { @if self.records > 0 && options.is_none_or(TopicOptions::is_compacted) { "≤\u{a0}" } (number(self.records)) }
+                td.n { @if self.records > 0 && has_gaps { "≤\u{a0}" } (number(self.records)) }
                 td.n { (size(self.bytes)) }
                 td.n { (self.lag.map_or_else(|| "–".to_owned(), number)) }
                 td.n { (config.partitions) }

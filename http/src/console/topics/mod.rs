@@ -4,6 +4,7 @@ mod compaction;
 mod config;
 mod create;
 mod list;
+mod mirror;
 mod options;
 mod partitions;
 mod policy;
@@ -23,6 +24,7 @@ use super::layout::{self, Section};
 use crate::{Shared, caller::Caller, problem::Problem};
 
 pub(super) use list::held;
+pub(super) use mirror::section as mirror_section;
 pub(super) use state::{ReplicaHealth, reason};
 
 use state::Trouble;

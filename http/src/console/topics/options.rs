@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use quorate::{
     TopicConfig, TopicInfo, TopicOptionChanges, TopicOptions,
-    topic_options::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS},
+    topic_options::{CLEANUP_POLICY, MIRROR_SOURCE, RETENTION_BYTES, RETENTION_MS},
 };
 use quorate_views::{OptionView, size_limit_warning};
 
@@ -52,24 +52,29 @@ pub(super) fn result(
     wanted: &TopicConfig,
     changes: &TopicOptionChanges,
 ) -> Result<(TopicConfig, TopicOptions), String> {
-    for (option, label, is_changed) in [
+    let limits = [
         (RETENTION_MS, "Retention time", wanted.retention_time != before.retention_time),
         (RETENTION_BYTES, "Retention size", wanted.retention_bytes != before.retention_bytes),
-    ] {
+    ];
+    for (option, label, is_changed) in limits {
         if is_changed && changes.names(option) {
             return Err(format!("{label} and {option} are the same setting: change only one of them"));
         }
     }
     let mut config = wanted.clone();
+    let changed_limits = limits.iter().filter(|(.., is_changed)| *is_changed).map(|(option, ..)| *option);
+    let changes = options.effective_changes(changes, changed_limits).map_err(|error| format!("Options: {error}"))?;
     let mut options = options.clone();
-    options.apply(changes, &mut config).map_err(|error| format!("Options: {error}"))?;
+    options.apply(&changes, &mut config).map_err(|error| format!("Options: {error}"))?;
     Ok((config, options))
 }
 
 /// Renders the field with the submitted text, or else the options that are set. Retention and the cleanup policy have
-/// fields of their own.
+/// fields of their own, and the source of a mirror cannot be changed.
 pub(super) fn input(fields: &Fields, options: &TopicOptions) -> Markup {
-    let shown = options.iter().filter(|(name, _)| ![CLEANUP_POLICY, RETENTION_MS, RETENTION_BYTES].contains(name));
+    let shown = options
+        .iter()
+        .filter(|(name, _)| ![CLEANUP_POLICY, MIRROR_SOURCE, RETENTION_MS, RETENTION_BYTES].contains(name));
     let current: String = shown.flat_map(|(name, value)| [name, "=", value, "\n"]).collect();
     html! {
         (policy::input(fields, options))

@@ -51,7 +51,9 @@ async fn partitions(shared: &Shared, caller: &Caller, topic: &str, fields: &Fiel
     let records: Vec<_> = rates.iter().map(|rate| rate.map(|rate| rate.records)).collect();
     let part = Part::of(fields, topic.partitions.len());
     let compaction = compaction::section(caller, &topic, part, may_manage).await?;
-    let storage = super::storage::section(&caller.client, &topic, part.rows(&topic.partitions)).await?;
+    let options = caller.client.topic_options(&topic).await?;
+    let mirror = super::mirror::section(caller, &topic, &options).await;
+    let storage = super::storage::section(&caller.client, &topic, &options, part.rows(&topic.partitions)).await;
     let mut open = open_transactions(
         &caller.client,
         &topic,
@@ -62,8 +64,9 @@ async fn partitions(shared: &Shared, caller: &Caller, topic: &str, fields: &Fiel
     open.sort_by_key(|view| view.started_at_ms);
     let content = html! {
         div #partitions data-live {
+            (mirror)
             (chart("Records written per second", "15 min ago", &[Series { name: "records/s", values: &records }], Unit::Count))
-            (table(&topic, part.rows(&topic.partitions), may_manage))
+            (table(&topic, part.rows(&topic.partitions), may_manage && !options.is_mirror()))
             (part.links(|from| format!("{}/partitions?from={from}", address(&topic.name))))
             (storage)
             (transactions(&open))

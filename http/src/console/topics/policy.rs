@@ -39,6 +39,8 @@ pub(super) fn label(options: &TopicOptions) -> &'static str {
 /// Describes briefly which records a topic keeps.
 pub(super) fn summary(config: &TopicConfig, options: &TopicOptions) -> String {
     match of(options) {
+        DELETE | NEITHER if options.follows_source_retention() => "follows the source".to_owned(),
+        BOTH if options.follows_source_retention() => "compacted, follows the source".to_owned(),
         DELETE => config::kept(config),
         COMPACT => "compacted".to_owned(),
         BOTH => format!("compacted, {}", config::kept(config)),

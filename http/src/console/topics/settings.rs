@@ -6,7 +6,7 @@ use axum::{extract::Path, response::Response};
 use maud::{Markup, html};
 use quorate::{OffsetQuery, PartitionIndex, TopicAlteration, TopicConfig, TopicInfo, TopicOptions, TopicRight};
 
-use super::{Tab, address, config, named, options, policy};
+use super::{Tab, address, config, mirror, named, options, policy};
 use crate::{
     caller::Caller,
     console::{
@@ -31,9 +31,10 @@ async fn settings(caller: &Caller, topic: &str, fields: &Fields) -> Result<Respo
     let options = caller.client.topic_options(&topic).await?;
     let rights = Rights::of(caller).await?;
     let may_manage = rights.on_topic(TopicRight::Manage, &topic.name) && !topic.name.is_system();
+    let mirror = mirror::section(caller, &topic, &options).await;
     let show = |problem: Option<&str>| {
         let content = content(&topic, &options, fields, may_manage, problem);
-        Ok(super::page(caller, &topic.name, Tab::Settings, content))
+        Ok(super::page(caller, &topic.name, Tab::Settings, html! { (mirror) (content) }))
     };
     if !fields.is_posted {
         return show(None);
@@ -65,6 +66,11 @@ async fn settings(caller: &Caller, topic: &str, fields: &Fields) -> Result<Respo
     Ok(layout::go_to(&format!("{}/settings", address(&topic.name))))
 }
 
+/// Returns true if the retention time and size of a topic take effect.
+fn applies_limits(options: &TopicOptions) -> bool {
+    options.has_retention() && !options.follows_source_retention()
+}
+
 /// Returns only the settings that differ.
 fn alteration(before: &TopicConfig, wanted: &TopicConfig) -> TopicAlteration {
     let mut alteration = TopicAlteration::default();
@@ -93,7 +99,7 @@ async fn danger(
     wanted_options: &TopicOptions,
     fields: &Fields,
 ) -> Result<Option<Danger>, Problem> {
-    let limits = |config: &TopicConfig, options: &TopicOptions| match options.has_retention() {
+    let limits = |config: &TopicConfig, options: &TopicOptions| match applies_limits(options) {
         true => (config.retention_time, config.retention_bytes),
         false => (None, None),
     };
@@ -186,6 +192,10 @@ fn content(
                 (config::inputs(fields, config))
                 p.muted { "After partitions are added, a key may map to a different partition, so order is not \
                      preserved between its old and new records." }
+                @if options.is_mirror() {
+                    p.muted { "A setting that you change is no longer copied from the source. Changing either retention \
+                         limit applies both." }
+                }
                 (options::input(fields, options))
                 p.actions { button { "Save" } }
             }
@@ -199,7 +209,7 @@ fn content(
                 dt { "Partitions" } dd { (config.partitions) }
                 dt { "Replication factor" } dd { (config.replication_factor) }
                 dt { "Cleanup policy" } dd { (policy::label(options)) }
-                @if options.has_retention() {
+                @if applies_limits(options) {
                     dt { "Retention time" } dd { (config::kept(config)) }
                     dt { "Retention size per partition" } dd { (config.retention_bytes.map_or_else(|| "unlimited".to_owned(), size)) }
                 }

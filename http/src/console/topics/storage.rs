@@ -1,26 +1,24 @@
 //! The sizes of a tiered topic on disk and in the archive, on the Partitions tab.
 
 use maud::{Markup, html};
-use quorate::{Client, PartitionInfo, TopicInfo};
+use quorate::{Client, PartitionInfo, TopicInfo, TopicOptions};
 use quorate_views::storage;
 
-use crate::{
-    console::display::{number, size},
-    problem::Problem,
-};
+use crate::console::display::{number, size};
 
 /// Renders nothing unless the topic is tiered.
 pub(super) async fn section(
     client: &Client,
     topic: &TopicInfo,
+    options: &TopicOptions,
     partitions: &[PartitionInfo],
-) -> Result<Markup, Problem> {
-    if !client.topic_options(topic).await?.is_tiered() {
-        return Ok(html! {});
+) -> Markup {
+    if !options.is_tiered() {
+        return html! {};
     }
     let views = storage(client, topic.id, partitions).await;
     let unknown = || "unknown".to_owned();
-    Ok(html! {
+    html! {
         section {
             h2 { "Tiered storage" }
             div.scroll tabindex="0" {
@@ -40,5 +38,5 @@ pub(super) async fn section(
                 }
             }
         }
-    })
+    }
 }
