@@ -52,7 +52,7 @@ pub fn size_limit_warning(name: &TopicName, config: &TopicConfig, options: &Topi
         false => limits::RETENTION_BYTES_DEFAULT,
     };
     let is_default = config.retention_bytes == Some(default) && options.get(RETENTION_BYTES).is_none();
-    (config.retention_time.is_none() && is_default).then(|| {
+    (config.retention_time.is_none() && is_default && !options.follows_source_retention()).then(|| {
         format!(
             "topic {name} has an unlimited retention time, but the default size limit still deletes the oldest records \
              of a partition beyond {} GiB; to keep all records, set the retention size to unlimited",

@@ -21,6 +21,8 @@ use crate::output::{Columns, View, count, fields, nodes, or_dash, time};
 const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time to wait for the open transactions of the partitions.
 const TRANSACTIONS_TIMEOUT: Duration = Duration::from_secs(2);
+const MIRROR_NOTE: &str = "This topic is a read-only mirror. `quorate mirror status` shows its progress, and `quorate \
+     mirror promote` makes it writable.";
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -64,8 +66,13 @@ struct DescribedView {
     /// It lacks the partitions whose leader does not respond.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     open_transactions: Vec<OpenTransactionView>,
+    /// Present for a mirror that has not been promoted.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_mirror: bool,
     #[serde(skip)]
     has_retention: bool,
+    #[serde(skip)]
+    follows_source_retention: bool,
 }
 
 pub(crate) async fn run(context: &Context, args: DescribeArgs) -> Result<(), Failure> {
@@ -94,7 +101,9 @@ pub(crate) async fn run(context: &Context, args: DescribeArgs) -> Result<(), Fai
         compaction,
         key_index,
         open_transactions,
+        is_mirror: options.is_mirror(),
         has_retention,
+        follows_source_retention: options.follows_source_retention(),
     })
 }
 
@@ -193,6 +202,9 @@ fn known(replica: &ReplicaView, number: impl ToString) -> String {
 
 impl DescribedView {
     fn limit(&self, bound: Option<u64>, show: impl Fn(u64) -> String) -> String {
+        if self.follows_source_retention {
+            return "follows the source".to_owned();
+        }
         let unused = if self.has_retention { "" } else { " (not applied: the cleanup policy lacks delete)" };
         bound.map_or_else(|| UNLIMITED.to_owned(), |bound| show(bound) + unused)
     }
@@ -257,8 +269,17 @@ impl View for DescribedView {
         let compaction = self.compaction.as_deref().map(compaction_table).unwrap_or_default();
         let transactions = transaction_table(&self.open_transactions);
         let key_index = self.key_index.as_deref().map(key_index::table).unwrap_or_default();
-        let parts =
-            [head, option_table(topic), columns.text(), compaction, key_index, transactions, recoveries.join("\n")];
+        let mirror = if self.is_mirror { MIRROR_NOTE.to_owned() } else { String::new() };
+        let parts = [
+            head,
+            mirror,
+            option_table(topic),
+            columns.text(),
+            compaction,
+            key_index,
+            transactions,
+            recoveries.join("\n"),
+        ];
         parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
     }
 }

@@ -92,7 +92,7 @@ pub(super) fn with_needed_space(
 fn size_limit(state: &MetadataState, placed: &Placed) -> Option<u64> {
     let config = &state.topic(placed.partition.topic)?.config;
     let options = state.topic_options(placed.partition.topic);
-    let retained = config.retention_bytes.filter(|_| options.has_retention());
+    let retained = config.retention_bytes.filter(|_| options.has_retention() && !options.follows_source_retention());
     let limit = if options.is_tiered() { options.local_bytes() } else { retained };
     Some(limit?.saturating_add(config.segment_bytes))
 }
