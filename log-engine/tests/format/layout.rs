@@ -105,8 +105,10 @@ fn the_kinds_of_frames_have_their_codes() {
         FrameKind::Marker,
         FrameKind::Aborts,
         FrameKind::Archived,
+        FrameKind::MirroredBatch,
+        FrameKind::Skip,
     ];
-    assert_eq!(kinds.map(|kind| kind as u8), [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17]);
+    assert_eq!(kinds.map(|kind| kind as u8), [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19]);
 }
 
 const SEGMENT_HEADER: [(&str, usize, &str); 20] = [

@@ -17,6 +17,10 @@ use quorate_protocol::{
     ProduceRequest, ProducerEpoch, QuorateApiRequest as Call, RecoverRequest, ReleaseRequest, RemoveNodeRequest,
     SecurityRequest, ServeFrom, TimestampRequest, TopicOptionsRequest, TopicSelector, TopicsPageRequest, TopicsRequest,
     TransactionOffsets, TransactionOperation, TransactionRequest, TrimRequest, coordinator_of,
+    mirror::{
+        CopyOffsetsRequest, MirrorProgress, MirrorPromotion, MirroredAppend, OffsetCopy, ProgressRequest,
+        coordinator_of_mirror,
+    },
     transaction_coordinator_of,
 };
 
@@ -74,10 +78,17 @@ const MEMBER: &[&str] = &["read group:billing", "read shop/orders"];
 
 /// Returns all samples. Requests that change state that other requests depend on come last.
 pub(crate) fn samples(place: &Targets) -> Vec<Sample> {
-    [open_to_users(), on_topics(place.topic), on_groups(place), on_transactions(place), on_the_cluster(place)]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        open_to_users(),
+        on_topics(place.topic),
+        on_groups(place),
+        on_mirrors(place),
+        on_transactions(place),
+        on_the_cluster(place),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 fn open_to_users() -> Vec<Sample> {
@@ -221,6 +232,36 @@ fn on_groups(place: &Targets) -> Vec<Sample> {
         ask(GroupRequest::Committed { group: group(), partitions: None }, MONITOR, &["manage */*"]),
         ask(GroupRequest::Describe { group: group() }, MONITOR, &["manage */*"]),
         ask(GroupRequest::Delete { group: group() }, &["manage group:billing"], MEMBER),
+    ]
+}
+
+fn on_mirrors(place: &Targets) -> Vec<Sample> {
+    const COPIER: &[&str] = &["manage shop/orders", "manage group:billing"];
+    let topic = place.topic;
+    let partition = PartitionId { topic, index: 0 };
+    let batches = Vec::new().into();
+    let append =
+        MirroredAppend { partition, offsets: 0..0, batches, source_epoch: 0, log_start_offset: 0, timeout: WAIT };
+    let progress = |reports| {
+        let coordinator = PartitionId { topic: place.groups, index: coordinator_of_mirror(topic) };
+        Call::MirrorProgress { request: ProgressRequest { coordinator, topic, reports } }
+    };
+    let copy = || {
+        let group = name("billing");
+        let coordinator = PartitionId { topic: place.groups, index: coordinator_of(&group) };
+        let offsets = vec![OffsetCopy { partition, expected: None, offset: 0, metadata: String::new() }];
+        Call::CopyOffsets { request: CopyOffsetsRequest { coordinator, group, offsets } }
+    };
+    let promotion = MirrorPromotion { topic, name: orders(), forked_at: None };
+    vec![
+        sample(Call::Mirrors {}, &[], &[]),
+        sample(Call::MirrorPosition { partition }, READ, MONITOR),
+        sample(Call::AppendMirrored { request: append }, MANAGE, WRITE),
+        sample(progress(Vec::new()), MONITOR, &["manage group:*"]),
+        sample(progress(vec![(0, MirrorProgress::default())]), MANAGE, WRITE),
+        sample(copy(), COPIER, &["manage shop/orders", "read group:billing"]),
+        sample(copy(), COPIER, &["write shop/orders", "read shop/orders", "manage group:billing"]),
+        sample(Call::PromoteMirrors { topics: vec![promotion] }, MANAGE, WRITE),
     ]
 }
 

@@ -1,3 +1,5 @@
+mod mirrors;
+
 use std::time::Duration;
 
 use super::*;

@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use proptest::prelude::*;
 use quorate_log_engine::FrameHeader;
-use quorate_record::{BatchBuilder, Compression, ProducerStamp, Record};
+use quorate_record::{BatchBuilder, Compression, ProducerStamp, Record, mirror::skip};
 
 use super::*;
 use crate::Outcome;
@@ -67,6 +67,19 @@ fn append_decides_stamps_and_apply_tells_the_same() {
 }
 
 #[test]
+fn no_mirrored_entry_follows_a_local_batch() {
+    let mut tracker = Tracker::default();
+    let script = [(RESTART, 0), (MIRRORED, 0), (MIRRORED, 2), (-1, 4), (MIRRORED, 6), (SKIP, 6), (RESTART, 6)];
+    let stamps = (0..).zip(script).map(|(index, (kind, expected))| {
+        let mut frame = build(index, Some((kind, 0, 2, Some(expected))));
+        tracker.append(&mut frame).unwrap();
+        frame.stamp.map(|stamp| stamp.base_offset)
+    });
+    assert_eq!(Vec::from_iter(stamps), [Some(0), None, Some(2), Some(4), None, None, None]);
+    assert_eq!((tracker.state().log_start_offset(), tracker.state().mirrored().end_offset), (2, 4));
+}
+
+#[test]
 fn a_log_that_contradicts_its_own_prefix_is_refused() {
     let mut first = frame(0, 7, 0, 2, None);
     let mut second = frame(1, 7, 0, 2, None);
@@ -104,6 +117,19 @@ fn an_entry_is_not_applied_out_of_order() {
 /// Producer ids from here on stand for idempotency keys.
 const KEYS: i64 = 1 << 62;
 
+/// These producer ids stand for a mirrored batch, a skip, and a skip that moves the log start.
+const MIRRORED: i64 = -2;
+const SKIP: i64 = -3;
+const RESTART: i64 = -4;
+
+/// Mirrored entries, of which some expect the right end offset, and then any entries.
+fn any_frames() -> impl Strategy<Value = Vec<Option<(i64, i32, i32, Option<u64>)>>> {
+    let mirrored = || (RESTART..=MIRRORED, 0i32..6, 1i32..3, (0u64..3).prop_map(Some)).prop_map(Some);
+    let first = prop_oneof![Just(Vec::new()), prop::collection::vec(mirrored(), 0..10)];
+    let later = prop::collection::vec(prop_oneof![9 => any_frame(), 1 => mirrored()], 0..20);
+    (first, later).prop_map(|(first, later)| [first, later].concat())
+}
+
 /// A batch of one of three producers or with one of three keys, a batch without a producer, or an entry without a
 /// batch.
 fn any_frame() -> impl Strategy<Value = Option<(i64, i32, i32, Option<u64>)>> {
@@ -126,6 +152,12 @@ fn build(index: u64, script: Option<(i64, i32, i32, Option<u64>)>) -> Frame {
                 (0..records).for_each(|_| _ = builder.push(&Record::new("value", 1)));
                 frame.payload = builder.build(ProducerStamp::NONE).unwrap();
             }
+            if producer == MIRRORED {
+                frame.kind = FrameKind::MirroredBatch;
+            } else if producer <= SKIP {
+                frame.kind = FrameKind::Skip;
+                frame.payload = skip(records.unsigned_abs().into(), sequence, producer == RESTART);
+            }
             frame
         },
     )
@@ -135,9 +167,9 @@ proptest! {
     /// Truncated entries leave no trace. A restart gives the same state and the same outcomes, whatever was committed.
     #[test]
     fn append_truncate_recover_and_apply_agree(
-        kept in prop::collection::vec(any_frame(), 0..20),
-        lost in prop::collection::vec(any_frame(), 0..20),
-        after in prop::collection::vec(any_frame(), 0..20),
+        kept in any_frames(),
+        lost in any_frames(),
+        after in any_frames(),
         committed in 0usize..20,
         begin in 0usize..20,
     ) {
@@ -152,6 +184,9 @@ proptest! {
         append(&mut tracker, kept.len(), &lost);
         tracker.truncate_from(kept.len() as u64);
         log.extend(append(&mut tracker, kept.len(), &after));
+
+        let accepted = log.iter().filter(|frame| frame.stamp.is_some());
+        prop_assert!(accepted.skip_while(|frame| frame.kind.is_mirrored()).all(|frame| !frame.kind.is_mirrored()));
 
         // Another replica that never had the truncated entries.
         let mut other = Tracker::default();
