@@ -59,14 +59,18 @@ public class ExactlyOnce {
         var savepoints = Optional.ofNullable(System.getenv("SAVEPOINT")).map(Path::of);
         var restored = savepoints.isPresent() ? onlyEntry(savepoints.get()) : newestCheckpoint(state);
         restored.ifPresent(checkpoint -> settings.put("execution.state-recovery.path", checkpoint.toUri().toString()));
+        // A sink would try to commit the transactions in its state again, which the other cluster does not know.
+        boolean hasMoved = savepoints.isPresent() && restored.isPresent();
+        settings.put("execution.state-recovery.ignore-unclaimed-state", "" + hasMoved);
+        var suffix = hasMoved ? "-moved" : "";
         var job = StreamExecutionEnvironment.createLocalEnvironment(2, Configuration.fromMap(settings));
         var source = KafkaSource.<String>builder().setBootstrapServers(SERVERS).setTopics(TOPIC).setGroupId(TOPIC)
                 .setValueOnlyDeserializer(new SimpleStringSchema()).build();
         var values = job.fromSource(source, WatermarkStrategy.noWatermarks(), "source").uid("source");
         // After a restart, the first sink finds its open transactions by probing ids, and the second by listing them.
-        values.sinkTo(sink(TOPIC + "-out", TransactionNamingStrategy.INCREMENTING)).uid("out");
-        values.sinkTo(sink(TOPIC + "-pooled", TransactionNamingStrategy.POOLING)).uid("pooled");
-        if (savepoints.isEmpty() || restored.isPresent()) {
+        values.sinkTo(sink(TOPIC + "-out", TransactionNamingStrategy.INCREMENTING)).uid("out" + suffix);
+        values.sinkTo(sink(TOPIC + "-pooled", TransactionNamingStrategy.POOLING)).uid("pooled" + suffix);
+        if (savepoints.isEmpty() || hasMoved) {
             job.execute();
             return;
         }
