@@ -1,6 +1,6 @@
 # The benchmarks, which docs/benchmarks.md describes. Included by the Makefile.
 
-.PHONY: bench bench-builds bench-limits bench-sweep bench-overload bench-kafka bench-compaction bench-transactions bench-keys bench-jobs bench-archive bench-http bench-engine
+.PHONY: bench bench-builds bench-limits bench-sweep bench-overload bench-kafka bench-compaction bench-transactions bench-mirror bench-keys bench-jobs bench-archive bench-http bench-engine
 
 bench: optimized
 	@scripts/bench.sh "$(OPTIMIZED)"
@@ -25,6 +25,9 @@ bench-compaction: optimized
 
 bench-transactions: optimized
 	@scripts/bench-transactions.py "$(OPTIMIZED)"
+
+bench-mirror: optimized
+	@scripts/bench-mirror.py "$(OPTIMIZED)"
 
 bench-keys: optimized
 	@scripts/bench-keys.py "$(OPTIMIZED)"
