@@ -83,7 +83,9 @@ class Source:
         acknowledged: dict[bytes, float] = {}
         received: dict[bytes, float] = {}
         ending = threading.Event()
-        producer = self.librdkafka.Producer({**self.settings, "enable.idempotence": True, "queue.buffering.max.messages": 0})
+        # Only samples have delivery reports. Each report waits for the interpreter's lock, and so would delay the next.
+        load = self.librdkafka.Producer({**self.settings, "delivery.report.only.error": True, "queue.buffering.max.messages": 0})
+        producer = self.librdkafka.Producer(self.settings)
         consumer = self.librdkafka.Consumer({**self.settings, "bootstrap.servers": target, "group.id": "lag", "enable.auto.commit": False})
         consumer.assign([self.librdkafka.TopicPartition(topic, partition, 0) for partition in range(partitions)])
 
@@ -92,8 +94,9 @@ class Source:
             acknowledged[record.key()] = time.monotonic()
 
         def receive() -> None:
-            if (record := consumer.poll(0.1)) is not None and record.key():
-                received[record.key()] = time.monotonic()
+            records = [consumer.poll(0.1), *consumer.consume(10_000, 0)]
+            now = time.monotonic()
+            received.update((record.key(), now) for record in records if record is not None and record.key())
 
         def repeat(step: Callable[[], object]) -> None:
             while not ending.is_set():
@@ -109,7 +112,7 @@ class Source:
                 for sample in samples:
                     time.sleep(max(0, began + sample / SAMPLES_PER_SECOND - time.monotonic()))
                     for _ in range(per_sample - 1):
-                        producer.produce(topic, text)
+                        load.produce(topic, text)
                     producer.produce(topic, text, b"%d" % sample, on_delivery=acknowledge)
                 count = len(samples)
                 reached = count * per_sample / (time.monotonic() - began)
@@ -118,6 +121,7 @@ class Source:
                 ending.set()
         for loop in loops:
             loop.result()
+        load.flush()
         consumer.close()
         # The first third is a warm-up.
         return reached, [received[b"%d" % sample] - acknowledged[b"%d" % sample] for sample in samples[len(samples) // 3 :]]
