@@ -9,7 +9,8 @@ use std::{
 use quorate_cluster_config::Address;
 
 use crate::{
-    Bounds, ClientConfig, Cluster, Config, Dial, Error, GroupOffset, Leader, Members, Subscription, Topic,
+    Bounds, ClientConfig, Cluster, Config, Dial, Error, GroupOffset, Leader, Members, StableOffsets, Subscription,
+    Topic,
     brokers::Brokers,
     coalescer::{Coalescer, Partition},
     connection::{Connector, Endpoint},
@@ -119,11 +120,12 @@ impl KafkaClient {
 
     /// Returns a group's committed offsets, ordered by partition. See [`Error::is_unstable`].
     pub async fn group_offsets(&self, group: &str) -> Result<Vec<GroupOffset>, Error> {
-        self.0.groups.offsets(group, None).await
+        let stable = self.0.groups.offsets(group, None).await?;
+        stable.unstable.map_or(Ok(stable.offsets), Err)
     }
 
-    /// Like [`group_offsets`](Self::group_offsets), but ignores other topics, and the transactions that are open there.
-    pub async fn group_offsets_in(&self, group: &str, topics: &BTreeSet<String>) -> Result<Vec<GroupOffset>, Error> {
+    /// Returns the stable ones among the offsets that a group has in these topics.
+    pub async fn group_offsets_in(&self, group: &str, topics: &BTreeSet<String>) -> Result<StableOffsets, Error> {
         self.0.groups.offsets(group, Some(topics)).await
     }
 

@@ -34,6 +34,15 @@ pub struct GroupOffset {
     pub metadata: String,
 }
 
+/// The offsets of a group that no open transaction may change.
+#[derive(Clone, Debug, Default)]
+pub struct StableOffsets {
+    /// The offsets, ordered by partition.
+    pub offsets: Vec<GroupOffset>,
+    /// The error for the other partitions, if there are any. See [`Error::is_unstable`].
+    pub unstable: Option<Error>,
+}
+
 pub(crate) struct Groups {
     brokers: Arc<Brokers>,
     coordinators: Mutex<BTreeMap<String, Endpoint>>,
@@ -59,11 +68,7 @@ impl Groups {
         Ok(response.groups.into_iter().map(|group| group.group_id).collect())
     }
 
-    pub(crate) async fn offsets(
-        &self,
-        group: &str,
-        topics: Option<&BTreeSet<String>>,
-    ) -> Result<Vec<GroupOffset>, Error> {
+    pub(crate) async fn offsets(&self, group: &str, topics: Option<&BTreeSet<String>>) -> Result<StableOffsets, Error> {
         self.at_coordinator(group, |coordinator| self.offsets_at(coordinator, group, topics)).await
     }
 
@@ -125,7 +130,7 @@ impl Groups {
         coordinator: Endpoint,
         group: &str,
         wanted: Option<&BTreeSet<String>>,
-    ) -> Result<Vec<GroupOffset>, Error> {
+    ) -> Result<StableOffsets, Error> {
         let groups = vec![OffsetFetchRequestGroup { group_id: group.into(), ..Default::default() }];
         let request = OffsetFetchRequest { group_id: group.into(), topics: None, groups, require_stable: true };
         let mut response = self.brokers.pool.send(&coordinator, &request).await?;
@@ -135,15 +140,20 @@ impl Groups {
         };
         // Share groups are listed, but have no such offsets.
         if code == ErrorCode::GROUP_ID_NOT_FOUND {
-            return Ok(Vec::new());
+            return Ok(StableOffsets::default());
         }
         let subject = format!("the offsets of group {group}");
         check(code, &subject)?;
         let mut offsets = Vec::new();
+        let mut unstable = None;
         for topic in topics.into_iter().filter(|topic| wanted.is_none_or(|wanted| wanted.contains(&topic.name))) {
             for found in topic.partitions {
                 match check(found.error_code, &subject) {
                     Err(error) if error.is_unknown_topic() => continue,
+                    Err(error) if error.is_unstable() => {
+                        unstable = Some(error);
+                        continue;
+                    }
                     checked => checked?,
                 }
                 let Ok(partition) = u32::try_from(found.partition_index) else { continue };
@@ -153,6 +163,6 @@ impl Groups {
             }
         }
         offsets.sort();
-        Ok(offsets)
+        Ok(StableOffsets { offsets, unstable })
     }
 }

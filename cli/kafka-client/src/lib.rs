@@ -27,7 +27,7 @@ pub use config::{ClientConfig, ConfigError};
 pub use dial::{Dial, Stream};
 pub use error::Error;
 pub use fetch::{AbortedTransaction, Fetched, Subscription};
-pub use groups::GroupOffset;
+pub use groups::{GroupOffset, StableOffsets};
 pub use members::Members;
 pub use offsets::Bounds;
 pub use topics::{Cluster, Config, Leader, Topic};

@@ -12,7 +12,7 @@ use crate::{
     requests::ReadRequest,
 };
 
-const CONNECTIONS_PER_BROKER_MAX: usize = 4;
+const CONNECTIONS_PER_BROKER_MAX: usize = 16;
 /// The time limit for waiting until a connection is free.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of addresses beyond which unused connections are closed. Brokers may change their addresses.

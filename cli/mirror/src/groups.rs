@@ -10,7 +10,7 @@ use quorate::{
     CommittedOffset, Name, PartitionId, TopicId, limits,
     mirror::{CopyOutcome, OffsetCopy},
 };
-use quorate_kafka_client::GroupOffset;
+use quorate_kafka_client::{GroupOffset, StableOffsets};
 
 use crate::{Mirror, MirrorError, REQUESTS_IN_FLIGHT_MAX, identity::SourceId};
 
@@ -21,7 +21,19 @@ pub(crate) struct SourceGroups {
     pub(crate) names: Vec<Name>,
     /// Their offsets in the selected topics, if they have any.
     pub(crate) offsets: BTreeMap<Name, Vec<GroupOffset>>,
+    /// The groups that have further offsets in open transactions.
+    pub(crate) unstable: Vec<Name>,
     pub(crate) failures: Vec<GroupFailure>,
+}
+
+impl SourceGroups {
+    /// Checks that all offsets were read.
+    pub(crate) fn check_complete(&self) -> Result<(), String> {
+        if let Some(group) = self.unstable.first() {
+            return Err(format!("group {group} has offsets in an open transaction; wait until it has ended"));
+        }
+        self.failures.first().map_or(Ok(()), |failure| Err(failure.to_string()))
+    }
 }
 
 /// A group whose offsets were not copied.
@@ -74,10 +86,12 @@ impl Mirror {
         while let Some(result) = results.next().await {
             let Some((group, name, offsets)) = result else { continue };
             groups.names.extend(name.iter().cloned());
-            let (reason, is_transient) = match (name, offsets) {
+            if let Ok(StableOffsets { unstable: Some(_), .. }) = offsets {
+                groups.unstable.extend(name.iter().cloned());
+            }
+            let (reason, is_transient) = match (name, offsets.map(|stable| stable.offsets)) {
                 (_, Ok(offsets)) if offsets.is_empty() => continue,
-                (Ok(name), Ok(mut offsets)) => {
-                    offsets.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+                (Ok(name), Ok(offsets)) => {
                     groups.offsets.insert(name, offsets);
                     continue;
                 }
@@ -108,7 +122,7 @@ impl Mirror {
         round.is_outdated = are_same.as_slice().contains(&false);
         destinations.retain(|_, _| are_same.next() == Some(true));
 
-        known.0.retain(|name, _| groups.offsets.contains_key(name));
+        known.0.retain(|name, _| groups.offsets.contains_key(name) || groups.unstable.binary_search(name).is_ok());
         let mut writes = Vec::new();
         for (name, offsets) in &groups.offsets {
             let copy = |original| copy_of(original, &destinations, known.0.get(name));

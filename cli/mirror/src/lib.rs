@@ -31,7 +31,7 @@ use quorate::{Client, TopicOptionChanges, limits};
 use quorate_kafka_client::KafkaClient;
 
 /// The number of requests about different topics, partitions or groups that are in flight at once.
-const REQUESTS_IN_FLIGHT_MAX: usize = 32;
+const REQUESTS_IN_FLIGHT_MAX: usize = 128;
 
 /// Two clusters, and what to copy from one to the other.
 #[derive(Clone)]

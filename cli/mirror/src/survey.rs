@@ -52,8 +52,8 @@ impl Surveyed {
 }
 
 /// The reason why an ordinary topic cannot become a mirror.
-pub(crate) const NOT_A_MIRROR: &str =
-    "it exists in this cluster, and is not a mirror; to copy it, first delete it with `quorate topic delete`";
+pub(crate) const NOT_A_MIRROR: &str = "it exists in this cluster and is not a mirror, possibly after a promotion; only a \
+     topic that does not exist here can be copied";
 
 impl Mirror {
     pub(crate) fn mirrors(&self) -> Mirrors {

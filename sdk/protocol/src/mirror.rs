@@ -53,8 +53,8 @@ pub struct MirroredAppend {
     pub batches: Bytes,
     /// The leader epoch that the last offset has in the source, or -1.
     pub source_epoch: i32,
-    /// The first offset that the source retains, at most the end of `offsets`. A topic without its own retention deletes
-    /// the earlier records.
+    /// The first offset that the source retains, at most the end of `offsets`. A topic without its own retention
+    /// deletes the earlier records.
     pub log_start_offset: u64,
     /// The time that the node has to respond.
     pub timeout: Duration,

@@ -33,7 +33,7 @@ async fn offsets_follow_in_both_directions_but_never_pass_the_copy_or_replace_a_
     if crate::is_real_time() {
         return;
     }
-    let setup = Setup::new(1).await;
+    let setup = Setup::new(2).await;
     let source = setup.source();
     source.append(&records(0..10));
     source.append_in_transaction(&records(10..12), Format { producer_id: Some(1), ..Format::default() });
@@ -49,10 +49,12 @@ async fn offsets_follow_in_both_directions_but_never_pass_the_copy_or_replace_a_
     source.commit(1);
     setup.wait_for_offset("billing early", 15).await;
 
+    // An open transaction holds back only its own partitions.
+    setup.kafka.commit_pending_offset("billing", "orders", 1, 0, "");
     setup.commit_locally("bill.early", 18).await;
     commit("bill.early", 16);
     commit("billing", 3);
-    copier.wait_for_line("group bill.early is in use in this cluster").await;
+    copier.wait_for_line("group bill.early was used in this cluster").await;
     setup.wait_for_offset("billing", 3).await;
     assert_eq!((setup.offset("bill.early").await, setup.offset("other").await), (Some(18), None));
 }

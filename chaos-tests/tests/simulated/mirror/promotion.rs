@@ -14,7 +14,7 @@ const QUIET_TIME: Duration = Duration::from_millis(200);
 impl Setup {
     /// Promotes `orders`, and changes the source during the quiet time.
     async fn promote_while(&self, change: impl FnOnce()) -> Result<Promoted, MirrorError> {
-        self.mirror().promote(QUIET_TIME, change).await
+        self.mirror().promote(QUIET_TIME, |_| change()).await
     }
 
     async fn assert_refused(&self, reason: &str, change: impl FnOnce()) {
@@ -72,8 +72,14 @@ async fn a_promotion_requires_a_complete_copy_of_an_unused_source() {
     kafka.commit_offset("early", "orders", 0, 2, "");
     setup.commit_locally("early", 9).await;
     kafka.commit_offset("billing", "orders", 0, 15, "");
-    let promoted = setup.promote_while(|| kafka.set_config("orders", "retention.ms", "123456")).await.unwrap();
-    assert_eq!((promoted.topics, promoted.local_groups), (vec![name("orders")], vec!["early".parse().unwrap()]));
+    setup.commit_locally("only.here", 1).await;
+    let own_groups = ["early", "only.here"].map(|group| group.parse().unwrap());
+    let waiting = |announced: &[_]| {
+        assert_eq!(announced, own_groups);
+        kafka.set_config("orders", "retention.ms", "123456");
+    };
+    let promoted = setup.mirror().promote(QUIET_TIME, waiting).await.unwrap();
+    assert_eq!((promoted.topics, promoted.local_groups), (vec![name("orders")], own_groups.to_vec()));
     assert_eq!((setup.offset("billing").await, setup.offset("early").await), (Some(15), Some(9)));
     let topic = setup.client.topic(&name("orders")).await.unwrap();
     assert_eq!(topic.config.retention_time, Some(Duration::from_millis(123_456)));
@@ -118,4 +124,8 @@ async fn a_forced_promotion_needs_no_source_and_a_later_one_names_the_stranded_o
     (0..2).for_each(|broker| setup.kafka.start_broker(broker));
     let error = setup.promote_while(|| {}).await.unwrap_err().to_string();
     assert!(error.contains("10 to 12 in partition 0 of orders"), "{error}");
+    setup.source().truncate(0, true);
+    setup.source().append(&records(100..105));
+    let error = setup.promote_while(|| {}).await.unwrap_err().to_string();
+    assert!(error.contains("0 to 4 in partition 0 of orders (whose log has changed"), "{error}");
 }

@@ -1,13 +1,22 @@
 //! The reasons for which a partition stops. Each stop must outlast a restart of the copier.
 
-use std::time::Duration;
+use std::{
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
+use futures::future::BoxFuture;
 use quorate::{
-    Record, TopicAlteration, TopicOptionChanges,
+    Address, Record, TopicAlteration, TopicOptionChanges,
     mirror::{MirrorState, Severity},
 };
 use quorate_chaos_tests::harness::until;
-use quorate_fake_kafka::Cleaning;
+use quorate_fake_kafka::{Cleaning, FakeKafka};
+use quorate_kafka_client::{ClientConfig, Dial, KafkaClient, Stream};
 
 use super::{Copier, Setup, WITHIN, name, records};
 
@@ -183,4 +192,48 @@ async fn an_indexed_mirror_stops_at_a_misplaced_key_and_at_added_partitions() {
     setup.kafka.add_partitions("orders", 1);
     let copier = setup.copier();
     copier.wait_for_line("partitions 0, 1: stopped: the source has 3 partitions now").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copier_that_was_cut_off_does_not_stop_a_copy_that_another_one_has_kept_complete() {
+    if crate::is_real_time() {
+        return;
+    }
+    let setup = Setup::new(1).await;
+    setup.kafka.set_config("orders", "cleanup.policy", "compact");
+    setup.kafka.set_config("orders", "delete.retention.ms", "30000");
+    setup.source().append(&records(0..3));
+    let link = Arc::new(Link { kafka: setup.kafka.clone(), is_up: true.into() });
+    let mut mirror = setup.mirror();
+    mirror.source = KafkaClient::with_dialer(setup.kafka.addresses(), ClientConfig::default(), link.clone());
+    let _cut_off = Copier::start(mirror);
+    setup.wait_for_state(MirrorState::Following).await;
+    link.is_up.store(false, Relaxed);
+    setup.kafka.break_connections();
+    let other = setup.copier();
+    setup.source().append(&records(3..6));
+    setup.wait_for_copy().await;
+    // The rule is about the time that has passed.
+    tokio::time::sleep(Duration::from_secs(40)).await;
+    drop(other);
+    (6..12).for_each(|number| _ = setup.source().append(&records(number..number + 1)));
+    setup.source().compact(Cleaning::default());
+    link.is_up.store(true, Relaxed);
+    setup.wait_for_copy().await;
+}
+
+/// A connection to the source that can be cut.
+#[derive(Debug)]
+struct Link {
+    kafka: FakeKafka,
+    is_up: AtomicBool,
+}
+
+impl Dial for Link {
+    fn dial(&self, address: &Address) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
+        match self.is_up.load(Relaxed) {
+            true => self.kafka.dial(address),
+            false => Box::pin(async { Err(io::ErrorKind::ConnectionRefused.into()) }),
+        }
+    }
 }

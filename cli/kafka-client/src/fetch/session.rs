@@ -81,8 +81,8 @@ impl Session {
     pub(super) fn subscribe(&mut self, leader: &Leader, offset: u64, bytes_max: i32, inbox: Arc<Inbox>) -> u64 {
         self.subscription_count += 1;
         let offset = i64::try_from(offset).unwrap_or(i64::MAX);
-        let position = Position { subscription: self.subscription_count, topic_id: leader.topic_id, offset };
-        let slot = Slot { position, leader_epoch: leader.epoch, bytes_max, inbox, bounds: None, served_at: None };
+        let position = Position { subscription: self.subscription_count, topic_id: leader.topic_id, offset, bytes_max };
+        let slot = Slot { position, leader_epoch: leader.epoch, inbox, bounds: None, served_at: None };
         self.slots.insert(leader.partition.clone(), slot);
         self.changed.insert(leader.partition.clone());
         position.subscription
@@ -152,7 +152,11 @@ impl Session {
         }
         let topics = topics_of(&added);
         self.changed.clear();
-        let wait = if has_new || self.requested.len() < self.slots.len() { SHORT_WAIT } else { LONG_WAIT };
+        // A broker with records responds at once, unless it needs the time to read them from tiered storage.
+        let has_records =
+            || self.requested.keys().any(|partition| self.slots.get(partition).is_some_and(Slot::is_behind));
+        let is_short = (has_new || self.requested.len() < self.slots.len()) && !has_records();
+        let wait = if is_short { SHORT_WAIT } else { LONG_WAIT };
         Some(FetchRequest {
             max_wait_ms: wait.as_millis() as i32,
             min_bytes: 1,
@@ -197,11 +201,14 @@ impl Session {
                 if is_other_topic || self.requested.get(&partition) != Some(&slot.position) {
                     continue;
                 }
-                match slot.receive(&self.address, &partition, found, requested_at, memory) {
+                let received = slot.receive(&self.address, &partition, found, requested_at, memory);
+                if self.requested.get(&partition) != Some(&slot.position) {
+                    self.changed.insert(partition.clone());
+                }
+                match received {
                     Ok(fetched) if !fetched.batches.is_empty() => {
                         batch_bytes += fetched.batches.len();
                         slot.deliver(fetched);
-                        self.changed.insert(partition);
                     }
                     Ok(fetched) if is_due || slot.is_news(&fetched) => {
                         slot.deliver(fetched);
@@ -246,7 +253,7 @@ fn topics_of(slots: &[(&Partition, &Slot)]) -> Vec<FetchRequestTopic> {
             partition: partition.index,
             current_leader_epoch: slot.leader_epoch,
             fetch_offset: slot.position.offset,
-            partition_max_bytes: slot.bytes_max,
+            partition_max_bytes: slot.position.bytes_max,
             ..Default::default()
         };
         ((&*partition.topic, slot.position.topic_id), request)

@@ -14,7 +14,6 @@ use crate::{Bounds, Error, coalescer::Partition, error::check};
 pub(super) struct Slot {
     pub(super) position: Position,
     pub(super) leader_epoch: i32,
-    pub(super) bytes_max: i32,
     pub(super) inbox: Arc<Inbox>,
     /// The offsets that were last delivered.
     pub(super) bounds: Option<Bounds>,
@@ -28,7 +27,11 @@ pub(super) struct Position {
     pub(super) subscription: u64,
     pub(super) topic_id: u128,
     pub(super) offset: i64,
+    pub(super) bytes_max: i32,
 }
+
+/// The least limit of a partition whose next batch did not fit. Kafka exceeds the limit of only one per response.
+const BYTES_MAX_AFTER_MISS: i32 = 1 << 20;
 
 impl Slot {
     /// Interprets the partition's part of a response, and moves the position past its batches.
@@ -57,6 +60,9 @@ impl Slot {
         let whole =
             whole.map_err(|_| malformed(&format!("has an invalid batch at offset {}", self.position.offset)))?;
         if whole.size == 0 {
+            if bounds.last_stable.cast_signed() > self.position.offset {
+                self.position.bytes_max = self.position.bytes_max.max(BYTES_MAX_AFTER_MISS);
+            }
             return Ok(fetched);
         }
         for aborted in found.aborted_transactions.unwrap_or_default() {
@@ -70,6 +76,11 @@ impl Slot {
         self.position.offset = whole.next_offset;
         self.served_at = Some(requested_at);
         Ok(fetched)
+    }
+
+    /// Returns true if the broker is known to have records for the next request.
+    pub(super) fn is_behind(&self) -> bool {
+        self.bounds.is_some_and(|bounds| bounds.last_stable.cast_signed() > self.position.offset)
     }
 
     /// Returns true if these offsets differ from those that were last delivered.

@@ -125,7 +125,7 @@ impl Copier<'_> {
                     let local = round
                         .local
                         .iter()
-                        .map(|group| format!("group {group} is in use in this cluster, so it keeps its own offsets"));
+                        .map(|group| format!("group {group} was used in this cluster, so it keeps its own offsets until it is deleted here"));
                     let current = failures.map(ToString::to_string).chain(local).collect();
                     has_failed = !groups.failures.is_empty() || !round.failures.is_empty();
                     current

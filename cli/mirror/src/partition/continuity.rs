@@ -27,9 +27,7 @@ pub(crate) async fn check_continuity(
     let bounds = source.bounds(leader).await?;
     let end = position.mirrored_end_offset;
     let epoch = position.source_epoch;
-    if (0..leader.epoch).contains(&epoch)
-        && let Some(epoch_end) = source.epoch_end(leader, epoch).await?.filter(|epoch_end| *epoch_end < end)
-    {
+    if let Some(epoch_end) = shortened_to(source, leader, position).await? {
         return Err(Interruption::diverged(&format!(
             "leader epoch {epoch} ends at offset {epoch_end} in the source, but was copied up to offset {end}"
         )));
@@ -53,6 +51,19 @@ pub(crate) async fn check_continuity(
         timeout(LAST_RECORD_TIMEOUT, compare_record(source, leader, last)).await.map_err(late)??;
     }
     Ok(bounds)
+}
+
+/// Returns the end of the last copied leader epoch in the source, if that is before the end of the copy.
+pub(crate) async fn shortened_to(
+    source: &KafkaClient,
+    leader: &Leader,
+    position: &MirrorPosition,
+) -> Result<Option<u64>, quorate_kafka_client::Error> {
+    if !(0..leader.epoch).contains(&position.source_epoch) {
+        return Ok(None);
+    }
+    let epoch_end = source.epoch_end(leader, position.source_epoch).await?;
+    Ok(epoch_end.filter(|epoch_end| *epoch_end < position.mirrored_end_offset))
 }
 
 /// Checks that the source has the same record, or has removed it by compaction. This finds a source that was restored,

@@ -11,7 +11,7 @@ mod progress;
 mod ranges;
 mod task;
 
-pub(crate) use continuity::check_continuity;
+pub(crate) use continuity::{check_continuity, shortened_to};
 pub(crate) use interruption::Interruption;
 pub(crate) use progress::Progress;
 pub(crate) use task::{PartitionTask, Shared, TopicRules};

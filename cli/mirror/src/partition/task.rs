@@ -46,6 +46,12 @@ const PAUSE_MIN: Duration = Duration::from_millis(50);
 const TRANSIENT_PAUSE_MAX: Duration = Duration::from_secs(2);
 const STOPPED_PAUSE_MAX: Duration = Duration::from_secs(15);
 
+/// The duration after which an attempt counts as a success, even if it had nothing to copy.
+const STEADY_AFTER: Duration = Duration::from_secs(60);
+
+/// The time for which a partition may get no records because other partitions fill the responses.
+const TURN_WAIT_MAX: Duration = Duration::from_secs(600);
+
 /// The time for which a source may be behind the copy before that counts as a loss.
 const BEHIND_MAX: Duration = Duration::from_secs(30);
 
@@ -94,6 +100,8 @@ struct Copied {
     first_read_ms: Option<i64>,
     /// The bytes that the copier had copied at the last response.
     bytes_of_all_partitions: u64,
+    /// The last time at which the source returned records, or had none.
+    served_at: Instant,
 }
 
 impl PartitionTask {
@@ -101,26 +109,32 @@ impl PartitionTask {
     pub(crate) async fn run(self) {
         let mut pause = PAUSE_MIN;
         let mut behind_since = None;
+        let mut is_failing = false;
         while self.progress.lock().report.final_problem().is_none() {
             let began = Instant::now();
-            let Err(mut interruption) = self.attempt().await;
+            let mut has_appended = false;
+            let Err(mut interruption) = self.attempt(is_failing, &mut has_appended).await;
             match &interruption {
-                Interruption::Behind(evidence) if behind_since.get_or_insert(began).elapsed() > BEHIND_MAX => {
+                // The whole attempt must have come that long after the first observation.
+                Interruption::Behind(evidence) if behind_since.is_some_and(|since| began > since + BEHIND_MAX) => {
                     interruption = Interruption::diverged(evidence);
                 }
-                Interruption::Behind(_) => {}
+                Interruption::Behind(_) => _ = behind_since.get_or_insert_with(Instant::now),
                 _ => behind_since = None,
             }
             let problem = interruption.problem();
             let is_stopped = problem.as_ref().is_some_and(|problem| problem.severity > Severity::Transient);
             self.progress.lock().interrupt(problem);
+            is_failing = !has_appended;
             let pause_max = if is_stopped { STOPPED_PAUSE_MAX } else { TRANSIENT_PAUSE_MAX };
-            pause = if began.elapsed() > TRANSIENT_PAUSE_MAX { PAUSE_MIN } else { (pause * 2).min(pause_max) };
+            pause = if has_appended || began.elapsed() > STEADY_AFTER { PAUSE_MIN } else { (pause * 2).min(pause_max) };
             sleep(pause).await;
         }
     }
 
-    async fn attempt(&self) -> Result<Infallible, Interruption> {
+    /// Copies until it is interrupted. A partition that `is_failing` begins with a small fetch, so that it holds little
+    /// of the memory that all share while its append is retried.
+    async fn attempt(&self, is_failing: bool, has_appended: &mut bool) -> Result<Infallible, Interruption> {
         let Shared { source, target, .. } = &*self.shared;
         self.rules()?;
         let position = target.position(self.partition).await?;
@@ -131,15 +145,25 @@ impl PartitionTask {
         let bounds = check_continuity(source, &leader, &self.source_id, &position).await?;
         self.progress.lock().begin_at(position.end_offset);
         let MirrorPosition { log_start_offset, end_offset, first_arrival_ms, .. } = position;
-        let mut copied =
-            Copied { log_start_offset, end_offset, first_read_ms: first_arrival_ms, bytes_of_all_partitions: 0 };
+        let mut copied = Copied {
+            log_start_offset,
+            end_offset,
+            first_read_ms: first_arrival_ms,
+            bytes_of_all_partitions: 0,
+            served_at: Instant::now(),
+        };
         if bounds.log_start > copied.end_offset {
             self.skip_deleted(&mut copied, bounds.log_start).await?;
         }
-        let mut subscription = source.subscribe(&leader, copied.end_offset);
+        let start = copied.end_offset;
+        let mut subscription = if is_failing { source.probe(&leader, start) } else { source.subscribe(&leader, start) };
         loop {
             let fetched = subscription.next().await?;
             self.copy(&mut copied, &fetched).await?;
+            if copied.end_offset > start && !std::mem::replace(has_appended, true) && is_failing {
+                drop(subscription);
+                subscription = source.subscribe(&leader, copied.end_offset);
+            }
         }
     }
 
@@ -187,7 +211,7 @@ impl PartitionTask {
             let _memory = self.shared.append_memory.acquire_many(bytes_max as u32).await;
             let NextRange { range, removed_from } = ranges.next(copied.end_offset, bytes_max)?;
             if let Some((offset, retention)) = removed_from.zip(rules.tombstone_retention) {
-                self.check_tombstones(copied, offset, retention, seen.at_ms)?;
+                self.check_tombstones(copied, offset, retention).await?;
             }
             let has_records = !range.batches.is_empty();
             let log_start_offset = log_start.min(copied.end_offset);
@@ -210,10 +234,12 @@ impl PartitionTask {
         }
         let all_bytes = self.shared.copied_bytes.load(Relaxed);
         let are_others_copied = std::mem::replace(&mut copied.bytes_of_all_partitions, all_bytes) < all_bytes;
+        if !fetched.batches.is_empty() || last_stable <= copied.end_offset {
+            copied.served_at = Instant::now();
+        }
+        let has_turn_ahead = last_stable > copied.end_offset && copied.served_at.elapsed() < TURN_WAIT_MAX;
         match fetched.batches.is_empty() {
-            true if last_stable > copied.end_offset && are_others_copied => {
-                self.progress.lock().wait_for_turn(seen, now_ms())
-            }
+            true if has_turn_ahead && are_others_copied => self.progress.lock().wait_for_turn(seen, now_ms()),
             true => self.progress.lock().advance(copied.end_offset, seen, now_ms()),
             false => {}
         }
@@ -224,16 +250,23 @@ impl PartitionTask {
     ///
     /// Such a tombstone was written after the copy was last complete. Its retention began when compaction removed the
     /// older record, which was after that record was read.
-    fn check_tombstones(
-        &self,
-        copied: &Copied,
-        offset: u64,
-        retention: Duration,
-        read_ms: i64,
-    ) -> Result<(), Interruption> {
+    async fn check_tombstones(&self, copied: &Copied, offset: u64, retention: Duration) -> Result<(), Interruption> {
         let Some(first_read_ms) = copied.first_read_ms else { return Ok(()) };
-        let since_ms = self.progress.lock().report.complete_as_of_ms.unwrap_or(i64::MIN).max(first_read_ms);
-        if i128::from(read_ms) - i128::from(since_ms) <= retention.as_millis().cast_signed() {
+        let read_ms = now_ms();
+        let is_in_time = || {
+            let since_ms = self.progress.lock().report.complete_as_of_ms.unwrap_or(i64::MIN).max(first_read_ms);
+            i128::from(read_ms) - i128::from(since_ms) <= retention.as_millis().cast_signed()
+        };
+        if is_in_time() {
+            return Ok(());
+        }
+        // Another copier may have kept up meanwhile.
+        let stored = self.shared.target.progress(self.partition.topic, Vec::new()).await?.partitions;
+        if self.shared.target.position(self.partition).await?.end_offset != copied.end_offset {
+            return Err(Interruption::Conflict);
+        }
+        stored.get(self.partition.index as usize).inspect(|stored| self.progress.lock().learn(stored));
+        if is_in_time() {
             return Ok(());
         }
         Err(Interruption::new(

@@ -7,23 +7,22 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate::{
-    Name, PartitionId, TopicId, TopicName,
+    Name, PartitionId, TopicName,
     mirror::{MirrorInfo, MirrorPromotion, MirrorState},
 };
 use tokio::time::sleep;
 
-use super::source_state::{PARTITIONS_IN_FLIGHT_MAX, SourcePartition, SourceState, read_ends};
+use super::{
+    source_state::{PARTITIONS_IN_FLIGHT_MAX, SourcePartition, SourceState},
+    stranded::Writable,
+};
 use crate::{
-    Mirror, MirrorError,
+    Mirror, MirrorError, REQUESTS_IN_FLIGHT_MAX,
     error::listed,
-    groups::{Destination, KnownOffsets},
     identity::SourceId,
     partition::check_continuity,
     survey::{SourceTopic, TargetTopic},
 };
-
-/// The number of times that offsets are written before the promotion gives way to whatever else changes them.
-const OFFSET_ROUNDS_MAX: usize = 5;
 
 /// The result of a promotion.
 #[derive(Clone, Debug, Default)]
@@ -35,28 +34,20 @@ pub struct Promoted {
     pub promoted_earlier: Vec<TopicName>,
     /// The groups that continue where they stopped in the source.
     pub groups: Vec<Name>,
-    /// The groups that keep offsets which they have committed in this cluster.
+    /// The groups that keep offsets which they have committed in this cluster, or no longer have in the source.
     pub local_groups: Vec<Name>,
 }
 
 /// The selected topics.
 #[derive(Default)]
-struct Candidates {
-    mirrors: BTreeMap<TopicName, (MirrorInfo, SourceTopic)>,
+pub(super) struct Candidates {
+    pub(super) mirrors: BTreeMap<TopicName, (MirrorInfo, SourceTopic)>,
     /// The topics that are no mirrors.
     writable: BTreeMap<TopicName, Writable>,
 }
 
-/// A topic that is no mirror.
-#[derive(Clone, Copy)]
-struct Writable {
-    id: TopicId,
-    partitions: u32,
-    source_partitions: u32,
-}
-
 impl Candidates {
-    fn partition_counts(&self) -> BTreeMap<TopicName, u32> {
+    pub(super) fn partition_counts(&self) -> BTreeMap<TopicName, u32> {
         self.mirrors.iter().map(|(name, (_, source))| (name.clone(), source.partitions)).collect()
     }
 }
@@ -67,19 +58,22 @@ fn not_ready(topic: &TopicName, reason: impl std::fmt::Display) -> MirrorError {
 
 impl Mirror {
     /// Makes the selected mirrors writable, if they have everything that the source has, and the source does not change
-    /// for `quiet_time`. `waiting` is called before that wait.
+    /// for `quiet_time`. `waiting` is called before that wait, with the groups that will keep other offsets than
+    /// those of the source.
     ///
     /// # Errors
     /// [`MirrorError::NotReady`] if a check fails, and [`MirrorError::Incomplete`] if the source has changed after all.
     /// After any other error, a repetition tells whether the topics were promoted.
-    pub async fn promote(&self, quiet_time: Duration, waiting: impl FnOnce()) -> Result<Promoted, MirrorError> {
+    pub async fn promote(&self, quiet_time: Duration, waiting: impl FnOnce(&[Name])) -> Result<Promoted, MirrorError> {
         let candidates = self.candidates().await?;
         let mut promoted =
             Promoted { promoted_earlier: candidates.writable.keys().cloned().collect(), ..Promoted::default() };
         if let Some(stranded) = self.stranded(&candidates.writable).await? {
             return Err(match candidates.mirrors.is_empty() {
                 true => MirrorError::NoTopics(format!("no selected topic is a mirror, and {stranded}")),
-                false => MirrorError::NotReady(format!("some selected topics are no mirrors, and {stranded}")),
+                false => {
+                    MirrorError::NotReady(format!("some selected topics are no mirrors, so leave them out: {stranded}"))
+                }
             });
         }
         if candidates.mirrors.is_empty() {
@@ -89,14 +83,17 @@ impl Mirror {
         let before = SourceState::read(self, &counts).await?;
         before.check_unused(self).await?;
         self.check_not_stopped(&candidates).await?;
-        waiting();
+        let own_groups = self.groups_with_own_offsets(&candidates, &before.groups).await?;
+        waiting(&own_groups);
         sleep(quiet_time).await;
         let state = SourceState::read(self, &counts).await?;
         state.check_unchanged_since(&before).map_err(MirrorError::NotReady)?;
         state.check_unused(self).await?;
         let candidates = self.with_final_configs(&counts).await?;
         self.check_complete(&candidates, &state).await?;
-        promoted.local_groups = self.copy_final_offsets(&candidates, &before).await?;
+        let mut local_groups = self.copy_final_offsets(&candidates, &before).await?;
+        local_groups.extend(own_groups);
+        promoted.local_groups = local_groups.into_iter().collect();
         promoted.groups =
             before.groups.offsets.keys().filter(|group| !promoted.local_groups.contains(group)).cloned().collect();
 
@@ -150,17 +147,18 @@ impl Mirror {
     }
 
     async fn check_not_stopped(&self, candidates: &Candidates) -> Result<(), MirrorError> {
-        for (name, (mirror, _)) in &candidates.mirrors {
-            let stored = self.mirrors().progress(mirror.id, Vec::new()).await?;
-            let mut partitions = stored.partitions.iter().enumerate();
-            if let Some((index, progress)) =
-                partitions.find(|(_, progress)| progress.state(stored.now_ms) == MirrorState::Stopped)
-            {
-                let reason = progress.problem.as_ref().map_or("", |problem| &problem.message);
-                return Err(not_ready(name, format!("partition {index} is stopped: {reason}")));
-            }
-        }
-        Ok(())
+        let checks: Vec<_> =
+            candidates.mirrors.values().map(|(mirror, _)| self.check_topic_not_stopped(mirror)).collect();
+        stream::iter(checks).buffered(REQUESTS_IN_FLIGHT_MAX).try_collect().await
+    }
+
+    async fn check_topic_not_stopped(&self, mirror: &MirrorInfo) -> Result<(), MirrorError> {
+        let stored = self.mirrors().progress(mirror.id, Vec::new()).await?;
+        let mut partitions = stored.partitions.iter().enumerate();
+        let stopped = partitions.find(|(_, progress)| progress.state(stored.now_ms) == MirrorState::Stopped);
+        let Some((index, progress)) = stopped else { return Ok(()) };
+        let reason = progress.problem.as_ref().map_or("", |problem| &problem.message);
+        Err(not_ready(&mirror.name, format!("partition {index} is stopped: {reason}")))
     }
 
     /// Copies the configs once more, and reads them back.
@@ -221,36 +219,6 @@ impl Mirror {
         continuity.map(|_| None).map_err(|reason| MirrorError::NotReady(format!("{partition}: {reason}")))
     }
 
-    /// Copies the offsets until the target confirms all of them. Returns the groups that keep their own.
-    async fn copy_final_offsets(
-        &self,
-        candidates: &Candidates,
-        before: &SourceState,
-    ) -> Result<Vec<Name>, MirrorError> {
-        let destination = |(name, (mirror, _)): (&TopicName, &(MirrorInfo, _))| {
-            let end = |index| {
-                before.ends.get(&SourcePartition { topic: name.clone(), index }).map(|bounds| bounds.high_watermark)
-            };
-            let ends = (0..mirror.config.partitions).map(end).collect();
-            (name.to_string(), Destination { id: mirror.id, source: SourceId::of(&mirror.options), ends })
-        };
-        let mut known = KnownOffsets::default();
-        for _ in 0..OFFSET_ROUNDS_MAX {
-            let state = SourceState::read(self, &candidates.partition_counts()).await?;
-            state.check_unchanged_since(before).map_err(MirrorError::NotReady)?;
-            let round = self
-                .write_groups(&state.groups, candidates.mirrors.iter().map(destination).collect(), &mut known)
-                .await;
-            if let Some(failure) = round.failures.first() {
-                return Err(MirrorError::NotReady(failure.to_string()));
-            }
-            if !round.is_outdated {
-                return Ok(round.local.into_iter().collect());
-            }
-        }
-        Err(MirrorError::NotReady("the offsets of the groups could not be confirmed; try again".to_owned()))
-    }
-
     /// Checks that the source has not changed between the last look at it and the promotion.
     async fn check_afterward(&self, candidates: &Candidates, before: &SourceState) -> Result<(), MirrorError> {
         let unknown = |error| {
@@ -266,31 +234,5 @@ impl Mirror {
         };
         let stranded = self.stranded(&candidates.mirrors.iter().map(writable).collect()).await.map_err(unknown)?;
         Err(MirrorError::Incomplete(stranded.unwrap_or(change)))
-    }
-
-    /// Describes the offsets that the source has after those that were copied into these topics, if there are any.
-    async fn stranded(&self, topics: &BTreeMap<TopicName, Writable>) -> Result<Option<String>, MirrorError> {
-        let counts = topics.iter().map(|(name, topic)| (name.clone(), topic.source_partitions)).collect();
-        let mut stranded = Vec::new();
-        for (partition, bounds) in read_ends(self, &counts).await? {
-            let copied_to = match topics.get(&partition.topic).filter(|topic| partition.index < topic.partitions) {
-                Some(topic) => {
-                    self.mirrors()
-                        .position(PartitionId { topic: topic.id, index: partition.index })
-                        .await?
-                        .mirrored_end_offset
-                }
-                None => 0,
-            };
-            if bounds.high_watermark > copied_to {
-                stranded.push(format!("{copied_to} to {} in {partition}", bounds.high_watermark - 1));
-            }
-        }
-        Ok((!stranded.is_empty()).then(|| {
-            format!(
-                "these offsets of the source were not copied: {}; stop its producers, and produce those records here again",
-                listed(stranded)
-            )
-        }))
     }
 }

@@ -10,6 +10,9 @@ use quorate::{
 
 use crate::{MirrorError, REQUESTS_IN_FLIGHT_MAX, Selection};
 
+/// The number of topics whose partitions are read at once.
+const TOPICS_IN_FLIGHT_MAX: usize = 16;
+
 /// A topic that was promoted by force.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -50,33 +53,38 @@ pub async fn force_promotion(target: &Client, selection: &Selection) -> Result<V
     for name in selection.named_topics() {
         target.topic(&name).await?;
     }
-    let mut promotions = Vec::new();
-    for mirror in &selected {
-        let forked_at = Some(end_offsets(&mirrors, mirror).await?);
-        promotions.push(MirrorPromotion { topic: mirror.id, name: mirror.name.clone(), forked_at });
-    }
+    let reads: Vec<_> = selected.iter().map(|mirror| end_offsets(&mirrors, mirror)).collect();
+    let ends: Vec<Vec<u64>> = stream::iter(reads).buffered(TOPICS_IN_FLIGHT_MAX).try_collect().await?;
+    let promotion = |(mirror, ends): (&MirrorInfo, &Vec<u64>)| MirrorPromotion {
+        topic: mirror.id,
+        name: mirror.name.clone(),
+        forked_at: Some(ends.clone()),
+    };
+    let promotions: Vec<_> = selected.iter().zip(&ends).map(promotion).collect();
     if !promotions.is_empty() {
-        mirrors.promote(promotions.clone()).await?;
+        mirrors.promote(promotions).await?;
     }
-    let mut forced = Vec::new();
-    for (mirror, promotion) in selected.iter().zip(promotions) {
-        // The topics are promoted, so nothing fails from here on. A running copier may have appended meanwhile.
-        let ends = end_offsets(&mirrors, mirror).await.ok().or(promotion.forked_at).unwrap_or_default();
-        let stored = mirrors.progress(mirror.id, Vec::new()).await.unwrap_or_default();
-        let partition = |(partition, end_offset): (PartitionIndex, u64)| {
-            let progress = stored.partitions.get(partition as usize).cloned().unwrap_or_default();
-            ForcedPartition {
-                partition,
-                end_offset,
-                missing_offsets: progress.source_end_offset.saturating_sub(end_offset),
-                delay: progress.delay(stored.now_ms).filter(|_| end_offset >= progress.end_offset),
-                problem: progress.problem.map(|problem| problem.message),
-            }
-        };
-        let partitions = (0..).zip(ends).map(partition).collect();
-        forced.push(Forced { name: mirror.name.clone(), is_compacted: mirror.options.is_compacted(), partitions });
+    let reports: Vec<_> = selected.iter().zip(ends).map(|(mirror, ends)| report(&mirrors, mirror, ends)).collect();
+    Ok(stream::iter(reports).buffered(TOPICS_IN_FLIGHT_MAX).collect().await)
+}
+
+/// Says what a topic may lack. It is promoted, so this does not fail.
+async fn report(mirrors: &Mirrors, mirror: &MirrorInfo, ends_before: Vec<u64>) -> Forced {
+    // A running copier may have appended meanwhile.
+    let ends = end_offsets(mirrors, mirror).await.unwrap_or(ends_before);
+    let stored = mirrors.progress(mirror.id, Vec::new()).await.unwrap_or_default();
+    let mut partitions = Vec::new();
+    for (partition, end_offset) in (0..).zip(ends) {
+        let progress = stored.partitions.get(partition as usize).cloned().unwrap_or_default();
+        partitions.push(ForcedPartition {
+            partition,
+            end_offset,
+            missing_offsets: progress.source_end_offset.saturating_sub(end_offset),
+            delay: progress.delay(stored.now_ms).filter(|_| end_offset >= progress.end_offset),
+            problem: progress.problem.map(|problem| problem.message),
+        });
     }
-    Ok(forced)
+    Forced { name: mirror.name.clone(), is_compacted: mirror.options.is_compacted(), partitions }
 }
 
 /// Returns the offsets up to which the partitions of a mirror are copied.

@@ -2,7 +2,9 @@
 
 mod checked;
 mod forced;
+mod offsets;
 mod source_state;
+mod stranded;
 
 pub use checked::Promoted;
 pub use forced::{Forced, ForcedPartition, force_promotion};

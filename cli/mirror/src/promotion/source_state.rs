@@ -56,7 +56,7 @@ impl SourceState {
                 listed(active)
             )));
         }
-        self.groups.failures.first().map_or(Ok(()), |failure| Err(MirrorError::NotReady(failure.to_string())))
+        self.groups.check_complete().map_err(MirrorError::NotReady)
     }
 
     /// Returns the group if it may be reading one of the topics.
@@ -81,9 +81,7 @@ impl SourceState {
         if !moved.is_empty() {
             return Err(format!("the source has received records in {}; stop the producers", listed(moved)));
         }
-        if let Some(failure) = self.groups.failures.first() {
-            return Err(failure.to_string());
-        }
+        self.groups.check_complete()?;
         let offsets = self.groups.offsets.iter();
         let changed: Vec<_> = offsets.filter(|(group, now)| before.groups.offsets.get(*group) != Some(now)).collect();
         if !changed.is_empty() {
@@ -97,7 +95,7 @@ impl SourceState {
 }
 
 /// Reads the ends of all partitions of topics with these numbers of partitions.
-pub(super) async fn read_ends(
+async fn read_ends(
     mirror: &Mirror,
     topics: &BTreeMap<TopicName, u32>,
 ) -> Result<BTreeMap<SourcePartition, Bounds>, MirrorError> {

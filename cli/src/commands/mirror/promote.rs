@@ -11,7 +11,7 @@ use super::{SourceArgs, delay_text, names};
 use crate::args::duration;
 use crate::context::Context;
 use crate::error::{Failure, note, warn};
-use crate::output::{Columns, View, milliseconds};
+use crate::output::{Columns, View, milliseconds, shell_quoted};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -47,7 +47,7 @@ struct PromotedView {
     promoted_earlier: Vec<String>,
     /// The groups that continue where they stopped in the source.
     groups: Vec<String>,
-    /// The groups that keep the offsets which they have committed in this cluster.
+    /// The groups that keep offsets which they have committed in this cluster, or no longer have in the source.
     local_groups: Vec<String>,
 }
 
@@ -78,13 +78,18 @@ pub(super) async fn run(context: &Context, args: PromoteArgs) -> Result<(), Fail
     }
     let mirror = args.source.connect(context).await?;
     let quiet_time = humantime::format_duration(args.quiet_time);
-    let waiting = || note(&format!("checking that the source does not change for {quiet_time}"));
+    let waiting = |own_groups: &[quorate::Name]| {
+        for group in own_groups {
+            warn(&format!(
+                "group {group} keeps offsets that differ from those of the source, because it was used in this \
+                 cluster or the source no longer has them; to follow the source instead, interrupt this command, and \
+                 first run `quorate group delete {}`",
+                shell_quoted(group.as_str())
+            ));
+        }
+        note(&format!("checking that the source does not change for {quiet_time}"));
+    };
     let promoted = mirror.promote(args.quiet_time, waiting).await?;
-    for group in &promoted.local_groups {
-        warn(&format!(
-            "group {group} is in use in this cluster, so it keeps its own offsets instead of those of the source"
-        ));
-    }
     context.show(&PromotedView {
         topics: names(&promoted.topics),
         promoted_earlier: names(&promoted.promoted_earlier),

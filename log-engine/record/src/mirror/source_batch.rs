@@ -73,8 +73,8 @@ impl SourceBatch {
         self.has(CONTROL)
     }
 
-    /// Returns true if compaction may have removed records at its offsets. A [`filler`](crate::filler) does not say what
-    /// it stands for.
+    /// Returns true if compaction may have removed records at its offsets. A [`filler`](crate::filler) does not say
+    /// what it stands for.
     #[must_use]
     pub fn may_lack_records(&self) -> bool {
         match self.is_marker() {

@@ -62,8 +62,8 @@ pub struct CompactedRange {
 
 impl PartitionReplica {
     /// Committed batches from the first one with a record at or after `offset` on, at most `bytes_max` bytes beyond the
-    /// first, as frames. They include markers, skips, and open and aborted transactions. Reads from the disk run off the async
-    /// threads.
+    /// first, as frames. They include markers, skips, and open and aborted transactions. Reads from the disk run off
+    /// the async threads.
     ///
     /// # Errors
     /// When the disk fails, the log is damaged there, this replica does not have the offset, or the read is cancelled.

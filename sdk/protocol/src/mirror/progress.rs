@@ -96,8 +96,8 @@ impl MirrorProgress {
         self.source_end_offset.saturating_sub(self.end_offset)
     }
 
-    /// Returns the time for which the source may have accepted records that the copy lacks. `None` if the copy has never
-    /// been complete.
+    /// Returns the time for which the source may have accepted records that the copy lacks. `None` if the copy has
+    /// never been complete.
     #[must_use]
     pub fn delay(&self, now_ms: i64) -> Option<Duration> {
         self.complete_as_of_ms.map(|time_ms| age(time_ms, now_ms))
@@ -117,6 +117,10 @@ impl MirrorProgress {
         // The problem of one copier does not count while another one advances.
         let is_relevant = is_newest || report.final_problem().is_some() || self.state(now_ms) >= MirrorState::Stale;
         if is_newest {
+            // The partition has lost records in an unsafe recovery.
+            if report.end_offset < self.end_offset {
+                self.complete_as_of_ms = None;
+            }
             self.end_offset = report.end_offset;
             self.source_end_offset = report.source_end_offset;
             self.advanced_at_ms = advanced_at_ms;
@@ -164,6 +168,9 @@ mod tests {
         assert_eq!(progress, report(5, 200, Some(100)));
         progress.merge(report(7, 9_000, Some(8_000)), 400);
         assert_eq!((progress.lag(), progress), (2, report(7, 400, Some(400))));
+        let mut recovered = report(5, 200, Some(100));
+        recovered.merge(report(2, 250, None), 300);
+        assert_eq!(recovered, report(2, 250, None));
     }
 
     #[test]
