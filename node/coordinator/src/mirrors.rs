@@ -103,8 +103,8 @@ impl CoordinatorState {
         }
     }
 
-    /// Copies offsets that a group has committed in the source of mirrors. They have no leader epoch: those of the source
-    /// mean something else here, and would make consumers rewind or wait.
+    /// Copies offsets that a group has committed in the source of mirrors. They have no leader epoch: those of the
+    /// source mean something else here, and would make consumers rewind or wait.
     ///
     /// # Errors
     /// [`Refusal::Invalid`] or [`Refusal::LimitReached`]. Some offsets may have been copied.

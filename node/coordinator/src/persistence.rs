@@ -41,6 +41,7 @@ impl CoordinatorState {
                 let Some(entry) = self.groups.get_mut(&group) else { return };
                 for (partition, committed) in offsets {
                     entry.notes.remove(&partition);
+                    entry.copied.remove(&partition);
                     match committed {
                         Some(committed) => drop(entry.committed.insert(partition, committed)),
                         None => drop(entry.committed.remove(&partition)),

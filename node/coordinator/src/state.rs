@@ -282,12 +282,17 @@ impl CoordinatorState {
         let mut now_committed = Vec::with_capacity(offsets.len());
         for (partition, offset) in offsets {
             let before = entry.committed.get(partition).copied();
+            // Even a commit of the same offset makes a copied one local.
+            let was_copied = entry.copied.remove(partition).is_some();
             let committed = match (*offset, before) {
                 (Some(offset), Some(before))
                     if offset == before.offset || is_member && offset < before.offset && is_position(before.offset) =>
                 {
-                    now_committed.push((*partition, before));
-                    continue;
+                    if !was_copied {
+                        now_committed.push((*partition, before));
+                        continue;
+                    }
+                    Some(before)
                 }
                 (Some(offset), before) => {
                     // The commit time never decreases; otherwise a recovery dated by a fast clock would be applied

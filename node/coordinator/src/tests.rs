@@ -22,13 +22,14 @@ use crate::{CoordinatorState, Refusal, Row, Topics};
 struct Known {
     index: u64,
     recoveries: u64,
+    are_mirrors: bool,
     topics: BTreeMap<TopicName, (TopicId, u32)>,
 }
 
 impl Known {
     fn with(index: u64, topics: &[(&str, u64, u32)]) -> Self {
         let named = |(name, id, count): &(&str, u64, u32)| (TopicName::parse(name).unwrap(), (TopicId(*id), *count));
-        Self { index, recoveries: 0, topics: topics.iter().map(named).collect() }
+        Self { index, topics: topics.iter().map(named).collect(), ..Self::default() }
     }
 }
 
@@ -47,6 +48,10 @@ impl Topics for Known {
 
     fn names(&self) -> Vec<TopicName> {
         self.topics.keys().cloned().collect()
+    }
+
+    fn is_mirror(&self, _: TopicId) -> bool {
+        self.are_mirrors
     }
 
     fn was_deleted(&self, topic: TopicId) -> bool {

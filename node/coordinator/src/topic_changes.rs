@@ -106,7 +106,13 @@ impl CoordinatorState {
                         let offset = committed.offset.min(*kept_until);
                         *committed = CommittedOffset { offset, committed_at_ms: *decided_at_ms };
                         entry.notes.remove(partition);
-                        self.offsets.entry(name.clone()).or_default().insert(*partition, Some(*committed));
+                        // A copier must still be able to update its own offsets.
+                        if let Some(copy) = entry.copied.get_mut(partition) {
+                            *copy = *committed;
+                            self.mirrors.copied.entry(name.clone()).or_default().insert(*partition, *committed);
+                        } else {
+                            self.offsets.entry(name.clone()).or_default().insert(*partition, Some(*committed));
+                        }
                     }
                 }
             }

@@ -61,7 +61,11 @@ impl CoordinatorState {
         for (partition, KafkaOffset { offset, leader_epoch, metadata }) in offsets {
             let before = entry.committed.get(&partition);
             let note = (leader_epoch >= 0 || !metadata.is_empty()).then_some(OffsetNote { leader_epoch, metadata });
-            if before.is_some_and(|before| before.offset == offset) && entry.notes.get(&partition) == note.as_ref() {
+            let is_same =
+                before.is_some_and(|before| before.offset == offset) && entry.notes.get(&partition) == note.as_ref();
+            // Even a commit of the same offset makes a copied one local.
+            let was_copied = entry.copied.remove(&partition).is_some();
+            if is_same && !was_copied {
                 continue;
             }
             // The commit time never decreases, as for commits of native members.
@@ -161,6 +165,7 @@ impl CoordinatorState {
         for (partition, is_unused) in partitions.iter().zip(&unused) {
             if *is_unused && entry.committed.remove(partition).is_some() {
                 entry.notes.remove(partition);
+                entry.copied.remove(partition);
                 self.offsets.entry(name.clone()).or_default().insert(*partition, None);
                 if let Some(changes) = self.notes.get_mut(name) {
                     changes.remove(partition);

@@ -122,3 +122,25 @@ fn a_shorter_metadata_log_counts_only_after_a_recovery() {
     assert_eq!(state.refresh(&shorter), []);
     assert_eq!(state.refresh(&Known { recoveries: 1, ..shorter }), [group()]);
 }
+
+#[test]
+fn a_copied_offset_that_a_recovery_has_lowered_stays_replaceable() {
+    use quorate_protocol::mirror::{CopyOutcome, OffsetCopy};
+    let mirrors = Known { are_mirrors: true, ..Known::with(5, &[("orders", 1, 1)]) };
+    let copy = |state: &mut CoordinatorState| {
+        let expected = state.committed(&group(), None).first().map(|(_, committed)| *committed);
+        let copy = OffsetCopy { partition: at(0), expected, offset: 9, metadata: String::new() };
+        let outcome = state.copy_offsets(&group(), vec![copy], &mirrors, 1).unwrap()[0].outcome;
+        (expected.map(|committed| committed.offset), outcome)
+    };
+    let mut state = CoordinatorState::default();
+    copy(&mut state);
+    let mut rows = state.take_changes();
+    state.refresh(&AfterRecovery(mirrors.clone(), Recovered { partition: at(0), kept_until: 7, decided_at_ms: 50 }));
+    rows.extend(state.take_changes());
+    let mut loaded = CoordinatorState::default();
+    rows.into_iter().for_each(|row| loaded.load(row));
+    for mut state in [state, loaded] {
+        assert_eq!(copy(&mut state), (Some(7), CopyOutcome::Copied));
+    }
+}

@@ -4,6 +4,7 @@ mod bounds;
 mod committing;
 mod histories;
 mod joining;
+mod mirrors;
 mod modern;
 mod owners;
 mod staying;

@@ -14,11 +14,11 @@ pub(super) fn outside() -> Caller {
 }
 
 impl Coordinator {
-    fn commit(&mut self, caller: Caller, index: u32, offset: KafkaOffset) -> Answer {
+    pub(super) fn commit(&mut self, caller: Caller, index: u32, offset: KafkaOffset) -> Answer {
         self.call(KafkaRequest::Commit { group: group(), caller, offsets: vec![(at(index), offset)] })
     }
 
-    fn committed(&mut self) -> Vec<(u32, KafkaOffset)> {
+    pub(super) fn committed(&mut self) -> Vec<(u32, KafkaOffset)> {
         match self.call(KafkaRequest::Committed { group: group(), reader: None, partitions: None }) {
             Ok(KafkaAnswer::Committed(committed, _)) => committed.into_iter().map(|(id, at)| (id.index, at)).collect(),
             other => panic!("{other:?}"),
