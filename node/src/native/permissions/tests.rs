@@ -80,7 +80,7 @@ fn all() -> Vec<Sample> {
 #[test]
 fn each_request_is_rejected_without_sufficient_permissions() {
     let kinds: BTreeSet<String> = all().iter().map(Sample::kind).collect();
-    assert_eq!(kinds.len(), 62, "{kinds:?}");
+    assert_eq!(kinds.len(), 68, "{kinds:?}");
     for Sample { call, needed, too_few } in all() {
         let unauthenticated = allowed(&call, &Access::default(), &state(&["admin"])).unwrap_err();
         assert_eq!(unauthenticated.code, ErrorCode::NotAuthenticated, "{call:?}");

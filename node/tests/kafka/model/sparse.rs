@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use futures::future::join_all;
 use quorate::{
     ArchiveRequest, Name, NodeId, OffsetQuery, Record, TopicAlteration, TopicConfig,
-    mirror::{CopyOutcome, Mirrors, OffsetCopy},
+    mirror::{CopyOutcome, MirrorProgress, Mirrors, OffsetCopy},
 };
 use quorate_cluster_config::ArchiveConfig;
 use rand::{SeedableRng, rngs::StdRng};
@@ -200,6 +200,18 @@ async fn compare_sparse_topic(source_start: u64, is_tiered: bool) {
     run.copy_with_gaps(0, &[0, 1], 0).await;
     run.compact().await;
     run.compare_on(&cluster, NodeId(1)).await;
+
+    let progress = MirrorProgress { source_end_offset: 7, ..MirrorProgress::default() };
+    Mirrors::of(&run.sdk).progress(run.topic.id, vec![(0, progress)]).await.unwrap();
+    until("exactly one node reports the mirror", async || {
+        let mut metrics = String::new();
+        for node in &cluster.nodes {
+            run.http = node.http_address();
+            metrics += &run.get("/metrics").await.1;
+        }
+        metrics.matches(r#"quorate_mirror_lag_offsets{topic="orders"} 7.0"#).count() == 1
+    })
+    .await;
 
     run.promote().await;
     run.write(None).await;
