@@ -129,6 +129,8 @@ async fn prepare(
     plan.warnings.extend(choice.warnings.iter().cloned());
     // The records keep their times, so the old limits might delete them at once.
     let unlimited = TopicOptionChanges::new().set(RETENTION_MS, -1).set(RETENTION_BYTES, -1);
+    // In a mirror, they must override the source, which may have deleted the records that are to be restored.
+    let unlimited = topic.options.effective_changes(&unlimited, std::iter::empty()).map_err(text)?;
     topic.options.apply(&unlimited, &mut topic.config).map_err(text)?;
     topic.name = request.topic.new_name.clone();
     let ends = plan.topics.first().map_or(&[][..], |(_, ends)| ends);

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate::{OffsetQuery, Record, TopicAlteration, TopicConfig, TopicInfo, mirror::Mirrors};
+use quorate::{
+    ArchiveRequest, OffsetQuery, Record, RestoreTopicRequest, TopicAlteration, TopicConfig, TopicInfo, mirror::Mirrors,
+};
 use quorate_node::{Build, Levels};
 use quorate_record::{layout, mirror::skip};
 
@@ -51,7 +53,8 @@ async fn malformed_appends_are_rejected_and_leave_nothing_behind() {
         ("a later range and log start", 11..20, valid.clone(), 11),
         ("a later empty range and log start", 11..11, Bytes::new(), 11),
     ] {
-        let error = copy(&sdk, partition, offsets, batches, log_start_offset).await.expect_err(name);
+        let copied = copy(&sdk, partition, offsets, batches, log_start_offset).await;
+        let error = copied.map(|_| name).unwrap_err();
         assert!(error.code().is_some() && !error.is_retryable(), "{name}: {error}");
         assert_eq!(Mirrors::of(&sdk).position(partition).await.unwrap(), before, "{name}");
     }
@@ -92,6 +95,24 @@ async fn a_mirror_deletes_what_its_source_deletes_unless_it_has_its_own_retentio
         assert!(overtaken.to_string().contains("offsets 12 to 19"), "{overtaken}");
         assert_eq!(first(&topic).await, 0, "{name}");
     }
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mirror_that_is_restored_alone_continues_and_keeps_what_its_source_has_deleted() {
+    let archive = tempfile::tempdir().unwrap();
+    let server = Server::configured(|config| config.archive.url = Some(archive.path().display().to_string())).await;
+    let sdk = server.sdk().await;
+    let topic = create(&sdk, "orders", mirrored()).await;
+    let hour = Duration::from_secs(3_600);
+    sdk.archive(ArchiveRequest::Enable { interval: hour, keep: hour }).await.unwrap();
+    copy(&sdk, first_partition(&topic), 0..10, batches_at(&[4]), 0).await.unwrap();
+    assert!(sdk.back_up_before_deletion(&topic.name).await.unwrap());
+    sdk.delete_topic(&topic.name).await.unwrap();
+    sdk.restore_topic(RestoreTopicRequest::new(topic.name.clone())).await.unwrap();
+    let restored = first_partition(&sdk.topic(&topic.name).await.unwrap());
+    assert_eq!(Mirrors::of(&sdk).position(restored).await.unwrap().end_offset, 10);
+    assert_eq!(copy(&sdk, restored, 10..12, batches_at(&[11]), 10).await, Ok(0));
     server.stop().await;
 }
 

@@ -114,6 +114,9 @@ fn an_entry_is_not_applied_out_of_order() {
     tracker.apply(1);
 }
 
+/// The producer, the sequence, the record count and the expected end offset, if the entry has a batch.
+type Script = Option<(i64, i32, i32, Option<u64>)>;
+
 /// Producer ids from here on stand for idempotency keys.
 const KEYS: i64 = 1 << 62;
 
@@ -123,7 +126,7 @@ const SKIP: i64 = -3;
 const RESTART: i64 = -4;
 
 /// Mirrored entries, of which some expect the right end offset, and then any entries.
-fn any_frames() -> impl Strategy<Value = Vec<Option<(i64, i32, i32, Option<u64>)>>> {
+fn any_frames() -> impl Strategy<Value = Vec<Script>> {
     let mirrored = || (RESTART..=MIRRORED, 0i32..6, 1i32..3, (0u64..3).prop_map(Some)).prop_map(Some);
     let first = prop_oneof![Just(Vec::new()), prop::collection::vec(mirrored(), 0..10)];
     let later = prop::collection::vec(prop_oneof![9 => any_frame(), 1 => mirrored()], 0..20);
@@ -132,14 +135,14 @@ fn any_frames() -> impl Strategy<Value = Vec<Option<(i64, i32, i32, Option<u64>)
 
 /// A batch of one of three producers or with one of three keys, a batch without a producer, or an entry without a
 /// batch.
-fn any_frame() -> impl Strategy<Value = Option<(i64, i32, i32, Option<u64>)>> {
+fn any_frame() -> impl Strategy<Value = Script> {
     let batch = (0i64..3, 0i32..6, 1i32..3, prop::option::weighted(0.1, 0u64..6));
     let keyed = (KEYS..KEYS + 3, 0i32..2, 1i32..3, prop::option::weighted(0.1, 0u64..6));
     let nobody = (1i32..3, prop::option::weighted(0.1, 0u64..6)).prop_map(|(records, at)| (-1, -1, records, at));
     prop_oneof![1 => Just(None), 8 => batch.prop_map(Some), 3 => keyed.prop_map(Some), 2 => nobody.prop_map(Some)]
 }
 
-fn build(index: u64, script: Option<(i64, i32, i32, Option<u64>)>) -> Frame {
+fn build(index: u64, script: Script) -> Frame {
     script.map_or_else(
         || blank(index),
         |(producer, sequence, records, expected)| {
