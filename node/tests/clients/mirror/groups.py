@@ -26,7 +26,7 @@ def raise_epoch(kafka, broker, topic):
     """Kafka begins an epoch when a partition loses a replica. So this assigns one to a broker that never starts, and cancels that."""
     controller = Broker(kafka.ports[0] + PEER_OFFSET, broker.specifications)
     supported = controller.ok("ApiVersions", 4, {"ClientSoftwareName": "test", "ClientSoftwareVersion": "1"})["SupportedFeatures"]
-    features = [{**one, "MinSupportedVersion": one["MinVersion"], "MaxSupportedVersion": one["MaxVersion"]} for one in supported]
+    features = [{name.replace("Version", "SupportedVersion"): value for name, value in one.items()} for one in supported]
     listeners = [{"Name": "PLAINTEXT", "Host": HOST, "Port": free_ports()}]
     absent = {"BrokerId": 2, "ClusterId": CLUSTER, "IncarnationId": b"2" * 16, "LogDirs": [b"d" * 16]}
     controller.ok("BrokerRegistration", 4, {**absent, "Features": features, "Listeners": listeners})
