@@ -96,6 +96,9 @@ fn the_policy_is_set_shown_and_changed_with_warnings() {
 
     let unused = run(&local, "topic alter keys --retention-time 1d", "").1;
     assert!(text(&local, "topic describe keys").contains("1day (not applied"));
+    create("copy --config mirror.source=cluster/topic");
+    let mirror = text(&local, "topic describe copy");
+    assert!(mirror.contains("read-only mirror") && mirror.matches("follows the source").count() == 2, "{mirror}");
     for (change, risk) in [
         ("topic alter plain --cleanup-policy compact", "except the last of each key"),
         ("topic alter plain --partitions 2", "keys of topic plain move"),
