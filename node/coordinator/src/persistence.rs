@@ -67,6 +67,9 @@ impl CoordinatorState {
                 offsets.push((*partition, stays.then_some(*committed)));
                 stays
             });
+            // An interrupted rewrite must not leave a copied offset behind as a local one.
+            entry.copied = entry.current_copies();
+            offsets.retain(|(partition, _)| !entry.copied.contains_key(partition));
             rows.push(Row::Group { name: name.clone(), group: entry.group.clone() });
             if let Some(group) = self.kafka.get(name) {
                 rows.push(Row::KafkaGroup { name: name.clone(), group: group.saved() });
@@ -78,7 +81,6 @@ impl CoordinatorState {
             rows.extend(
                 chunks.map(|chunk| Row::Offsets { group: name.clone(), offsets: chunk.iter().copied().collect() }),
             );
-            entry.copied = entry.current_copies();
             rows.extend(copied_rows(name, &entry.copied));
             rows.extend(Row::notes(name, &entry.notes));
         }

@@ -77,7 +77,7 @@ async fn the_batches_of_a_cleaner_are_copied_in_any_response_size() {
 #[tokio::test(flavor = "multi_thread")]
 async fn copiers_that_overlap_and_are_killed_copy_each_record_once() {
     let setup = Setup::new(2).await;
-    let mut copiers = vec![setup.copier(), setup.copier()];
+    let mut copiers = [setup.copier(), setup.copier()];
     for round in 0..12 {
         for index in 0..2 {
             let source = setup.kafka.partition("orders", index);

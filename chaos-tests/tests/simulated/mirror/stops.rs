@@ -163,11 +163,11 @@ async fn retention_that_overtakes_the_copy_is_a_warning_unless_the_mirror_has_it
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_batch_that_cannot_be_stored_stops_the_copy_at_its_offset() {
-    let old_format = |setup: &Setup| _ = setup.source().append_legacy(&Record::new("old", 0));
-    let huge = |setup: &Setup| _ = setup.source().append(&[Record::new(vec![1; 9 << 20], 0)]);
-    let cases: [(&dyn Fn(&Setup), &str); 2] = [
-        (&old_format, "offset 12 cannot be copied: it has message format 1"),
-        (&huge, "offset 12 cannot be copied: a record has"),
+    let old_format: fn(&Setup) = |setup: &Setup| _ = setup.source().append_legacy(&Record::new("old", 0));
+    let huge: fn(&Setup) = |setup: &Setup| _ = setup.source().append(&[Record::new(vec![1; 9 << 20], 0)]);
+    let cases = [
+        (old_format, "offset 12 cannot be copied: it has message format 1"),
+        (huge, "offset 12 cannot be copied: a record has"),
     ];
     for (append, reason) in cases {
         let setup = copied_and_killed(|_| {}).await;

@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 /// The time without progress after which a partition is stale.
 pub const STALE_AFTER: Duration = Duration::from_secs(60);
 
+/// The time within which a working copier reports progress.
+const ADVANCING_WITHIN: Duration = Duration::from_secs(15);
+
 /// The maximum length of the message of a [`MirrorProblem`].
 pub const PROBLEM_BYTES_MAX: usize = 1024;
 
@@ -115,7 +118,8 @@ impl MirrorProgress {
         let advanced_at_ms = report.advanced_at_ms.min(Some(now_ms));
         let is_newest = advanced_at_ms >= self.advanced_at_ms;
         // The problem of one copier does not count while another one advances.
-        let is_relevant = is_newest || report.final_problem().is_some() || self.state(now_ms) >= MirrorState::Stale;
+        let is_advancing = self.advanced_at_ms.is_some_and(|time_ms| age(time_ms, now_ms) < ADVANCING_WITHIN);
+        let is_relevant = is_newest || report.final_problem().is_some() || !is_advancing;
         if is_newest {
             // The partition has lost records in an unsafe recovery.
             if report.end_offset < self.end_offset {
@@ -181,7 +185,7 @@ mod tests {
             progress.problem.is_some()
         };
         assert!(!problem_at(300, Severity::Stopped));
-        assert!(problem_at(70_000, Severity::Stopped) && problem_at(300, Severity::Final));
+        assert!(problem_at(16_000, Severity::Stopped) && problem_at(300, Severity::Final));
     }
 
     #[test]

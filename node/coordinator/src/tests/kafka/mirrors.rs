@@ -125,3 +125,14 @@ fn the_progress_is_kept_until_its_topic_is_deleted() {
         assert_eq!(coordinator.state.mirror_progress(TopicId(1), 1), [MirrorProgress::default()]);
     }
 }
+
+#[test]
+fn a_copied_offset_stays_one_wherever_a_rewrite_of_all_rows_is_interrupted() {
+    for written in 0..4 {
+        let mut coordinator = Coordinator::of_mirror();
+        coordinator.copy(5);
+        let rows = coordinator.state.snapshot(&coordinator.topics);
+        rows.into_iter().take(written).for_each(|row| coordinator.state.load(row));
+        assert_eq!(coordinator.copy(9), CopyOutcome::Copied);
+    }
+}
