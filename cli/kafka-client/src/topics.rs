@@ -19,6 +19,7 @@ use crate::{
 
 const TOPIC_RESOURCE: i8 = 2;
 const DEFAULT_CONFIG_SOURCE: i8 = 5;
+const TOPIC_CONFIG_SOURCE: i8 = 1;
 const CONFIG_TOPICS_PER_REQUEST_MAX: usize = 200;
 
 /// A cluster and its topics.
@@ -52,6 +53,8 @@ pub struct Config {
     pub value: String,
     /// True if this is the built-in default: neither the topic nor the broker sets it.
     pub is_default: bool,
+    /// True if the topic itself sets it.
+    pub is_of_topic: bool,
 }
 
 /// The leader of a partition in one epoch.
@@ -145,7 +148,8 @@ fn configs_of(resource: &DescribeConfigsResponseResource) -> Result<Vec<Config>,
     check(resource.error_code, format_args!("the configs of topic {}", resource.resource_name))?;
     let configs = resource.configs.iter().filter(|config| !config.is_sensitive).filter_map(|config| {
         let is_default = config.config_source == DEFAULT_CONFIG_SOURCE;
-        Some(Config { name: config.name.clone(), value: config.value.clone()?, is_default })
+        let is_of_topic = config.config_source == TOPIC_CONFIG_SOURCE;
+        Some(Config { name: config.name.clone(), value: config.value.clone()?, is_default, is_of_topic })
     });
     let mut configs: Vec<Config> = configs.collect();
     configs.sort_by(|left, right| left.name.cmp(&right.name));

@@ -29,13 +29,15 @@ pub(crate) struct SourceConfigs {
 impl SourceConfigs {
     pub(crate) fn new(configs: &[Config]) -> Self {
         let mut copied = Self::default();
-        for Config { name, value, is_default, .. } in configs {
+        for Config { name, value, is_default, is_of_topic } in configs {
             if [MIRROR_SOURCE, MIRROR_OVERRIDES].contains(&name.as_str()) {
                 continue;
             }
             let option = TopicOption::named(name).ok().filter(|option| !OF_REPLICAS.contains(&option.name));
             let parsed = option.and_then(|option| option.parse(value).ok());
-            if parsed.is_none() && !is_default {
+            // Most clusters have a default for the replicas of all their topics.
+            let is_chosen = if OF_REPLICAS.contains(&name.as_str()) { *is_of_topic } else { !is_default };
+            if parsed.is_none() && is_chosen {
                 copied.omitted.push(format!("{name}={value}"));
             }
             let value = parsed.or_else(|| option?.default.map(str::to_owned));
@@ -102,8 +104,12 @@ mod tests {
     use super::*;
 
     fn source(chosen: &[(&str, &str)]) -> SourceConfigs {
-        let config =
-            |name: &str, value: &str, is_default| Config { name: name.into(), value: value.into(), is_default };
+        let config = |name: &str, value: &str, is_default: bool| Config {
+            name: name.into(),
+            value: value.into(),
+            is_default,
+            is_of_topic: !is_default,
+        };
         let defaults = [("retention.ms", "604800000"), ("retention.bytes", "-1"), ("message.format.version", "3.0")];
         let defaults = defaults.iter().map(|(name, value)| config(name, value, true));
         let configs: Vec<_> = defaults.chain(chosen.iter().map(|(name, value)| config(name, value, false))).collect();

@@ -37,6 +37,8 @@ pub(crate) struct Surveyed {
     pub(crate) name: TopicName,
     /// The topic in the source, or the reason why it cannot be read.
     pub(crate) source: Result<SourceTopic, String>,
+    /// True if the topic is no mirror, and the source says that it has no such topic.
+    pub(crate) is_gone_from_source: bool,
     pub(crate) target: TargetTopic,
 }
 
@@ -99,6 +101,7 @@ impl Mirror {
         source: Option<Result<SourceTopic, String>>,
         mirror: Option<MirrorInfo>,
     ) -> Result<Surveyed, MirrorError> {
+        let mut is_gone_from_source = false;
         let source = match source {
             Some(source) => source,
             None => Err(match self.source.topic(&name.to_string()).await {
@@ -106,6 +109,13 @@ impl Mirror {
                     "it is internal to the source, and is never copied".to_owned()
                 }
                 Ok(_) => "the source has only just created it".to_owned(),
+                Err(error) if error.is_unknown_topic() && mirror.is_none() => {
+                    is_gone_from_source = true;
+                    error.to_string()
+                }
+                Err(error) if error.is_unknown_topic() => {
+                    "it does not exist in the source any more; promote the mirror with --force, or delete it".to_owned()
+                }
                 Err(error) => error.to_string(),
             }),
         };
@@ -113,7 +123,7 @@ impl Mirror {
             Some(mirror) => TargetTopic::Mirror(mirror),
             None => self.look_up(&name).await?,
         };
-        Ok(Surveyed { name, source, target })
+        Ok(Surveyed { name, source, is_gone_from_source, target })
     }
 
     /// Returns a topic that has just been created. A lookup may reach a node that does not know it yet.

@@ -12,6 +12,9 @@ use tokio::{
 use crate::Error;
 
 const CAPACITY: usize = 2;
+/// The size up to which waiting entries are merged. A consumer that follows the end of a partition then gets all new
+/// batches at once, instead of falling behind by one of its own round trips for each entry.
+const MERGED_BYTES_MAX: usize = 256 << 10;
 
 /// The next batches of a partition, if any, and its offsets.
 ///
@@ -33,6 +36,22 @@ pub struct Fetched {
     /// The time just before the request that confirmed these offsets was sent.
     pub requested_at: Instant,
     pub(super) _memory: Option<OwnedSemaphorePermit>,
+}
+
+impl Fetched {
+    /// Prepends the batches of the previous fetch.
+    fn after(mut self, earlier: Self) -> Self {
+        self.batches = [earlier.batches, self.batches].concat().into();
+        self.aborted.extend(earlier.aborted);
+        self.aborted.sort_by_key(|aborted| aborted.first_offset);
+        self.aborted.dedup();
+        match (&mut self._memory, earlier._memory) {
+            (Some(memory), Some(more)) => memory.merge(more),
+            (memory @ None, more) => *memory = more,
+            (Some(_), None) => {}
+        }
+        self
+    }
 }
 
 /// A transaction whose batches are aborted, from its first offset to its producer's next abort marker.
@@ -71,7 +90,12 @@ impl Inbox {
     pub(super) fn push(&self, fetched: Fetched) {
         let mut state = self.state.lock();
         state.queue.pop_back_if(|last| last.batches.is_empty());
-        state.queue.push_back(fetched);
+        let size = fetched.batches.len();
+        let earlier = state.queue.pop_back_if(|last| size > 0 && last.batches.len() + size <= MERGED_BYTES_MAX);
+        state.queue.push_back(match earlier {
+            Some(earlier) => fetched.after(earlier),
+            None => fetched,
+        });
         self.arrived.notify_one();
     }
 

@@ -113,7 +113,11 @@ impl Mirror {
             let source = match (topic.original(), &topic.target) {
                 (Ok(source), _) => source.clone(),
                 // Nothing can be stranded in a source that has deleted the topic.
-                (Err(_), TargetTopic::Promoted(_)) => continue,
+                (Err(_), TargetTopic::Promoted(info)) if topic.is_gone_from_source => {
+                    let writable = Writable { id: info.id, partitions: info.config.partitions, source_partitions: 0 };
+                    candidates.writable.insert(topic.name, writable);
+                    continue;
+                }
                 (Err(reason), _) => return Err(not_ready(&topic.name, reason)),
             };
             match topic.target {

@@ -25,9 +25,9 @@ const OFFSET_ROUNDS_MAX: usize = 5;
 const NEVER_COMMITTED: CommittedOffset = CommittedOffset { offset: u64::MAX, committed_at_ms: i64::MIN };
 
 impl Mirror {
-    /// Returns the selected groups that have an offset in a mirror which will not be that of the source: a local commit,
-    /// or the copy of an offset that the source has deleted since. The source may also just hide the group, so such a
-    /// copy is not deleted.
+    /// Returns the selected groups that have an offset in a mirror which will not be that of the source: a local
+    /// commit, or the copy of an offset that the source has deleted since. The source may also just hide the group, so
+    /// such a copy is not deleted.
     pub(super) async fn groups_with_own_offsets(
         &self,
         candidates: &Candidates,

@@ -28,8 +28,8 @@ impl Mirror {
         let stranded: Vec<String> = found.into_iter().flatten().collect();
         Ok((!stranded.is_empty()).then(|| {
             format!(
-                "these offsets of the source were not copied: {}; stop its producers, and produce those records here \
-                 again",
+                "these offsets of the source were not copied: {}; if the topic was promoted, stop the producers of \
+                 the source, and produce those records here again",
                 listed(stranded)
             )
         }))

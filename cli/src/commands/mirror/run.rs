@@ -88,7 +88,7 @@ fn progress_line(summary: Summary) -> (String, serde_json::Value) {
     if stopped > 0 {
         text += &format!(", {stopped} stopped");
     }
-    if caught_up + stopped < partitions {
+    if caught_up + stopped < partitions && lag > 0 {
         text += &format!(", {} copied, {} to go", ByteSize(copied_bytes), count(lag, "offset"));
         json["copied_bytes"] = copied_bytes.into();
         json["lag"] = lag.into();

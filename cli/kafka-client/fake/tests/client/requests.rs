@@ -22,7 +22,7 @@ async fn a_missing_topic_differs_from_a_forbidden_one_and_is_not_created() {
     let configs = client.configs(&["t".into(), "secret".into()]).await.unwrap();
     assert!(configs["secret"].is_err());
     let own: Vec<_> = configs["t"].iter().flatten().filter(|config| !config.is_default).collect();
-    assert_eq!(own, [&Config { name: "retention.ms".into(), value: "5".into(), is_default: false }]);
+    assert_eq!(own, [&Config { name: "retention.ms".into(), value: "5".into(), is_default: false, is_of_topic: true }]);
     assert_eq!(kafka.write_request_count(), 0);
 }
 
