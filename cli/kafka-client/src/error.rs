@@ -200,7 +200,9 @@ fn is_transient(code: ErrorCode) -> bool {
 
 fn explain(code: ErrorCode) -> String {
     let text = match code {
-        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => "it does not exist; check the name",
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
+            "it does not exist, or the user may not see it; check the name and the permissions"
+        }
         ErrorCode::UNKNOWN_TOPIC_ID | ErrorCode::INCONSISTENT_TOPIC_ID => {
             "the broker does not know the topic's id; check whether the topic was deleted"
         }

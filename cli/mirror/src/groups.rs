@@ -62,6 +62,8 @@ pub(crate) struct Round {
     pub(crate) is_outdated: bool,
     /// The groups that keep offsets of their own.
     pub(crate) local: BTreeSet<Name>,
+    /// The groups that were copied before, and that the source no longer shows.
+    pub(crate) vanished: Vec<Name>,
     pub(crate) failures: Vec<GroupFailure>,
 }
 
@@ -122,7 +124,12 @@ impl Mirror {
         round.is_outdated = are_same.as_slice().contains(&false);
         destinations.retain(|_, _| are_same.next() == Some(true));
 
-        known.0.retain(|name, _| groups.offsets.contains_key(name) || groups.unstable.binary_search(name).is_ok());
+        let has_failed = |name: &Name| groups.failures.iter().any(|failure| failure.group == name.as_str());
+        let is_gone =
+            |name: &Name| !groups.offsets.contains_key(name) && !groups.unstable.contains(name) && !has_failed(name);
+        let gone = known.0.extract_if(.., |name, _| is_gone(name));
+        let is_copied = |partition: &PartitionId| destinations.values().any(|topic| topic.id == partition.topic);
+        round.vanished = gone.filter(|(_, offsets)| offsets.keys().any(is_copied)).map(|(name, _)| name).collect();
         let mut writes = Vec::new();
         for (name, offsets) in &groups.offsets {
             let copy = |original| copy_of(original, &destinations, known.0.get(name));

@@ -27,19 +27,22 @@ impl SourceId {
         parsed.map_or_else(|| Self::new(text, u128::MAX), |(cluster, topic)| Self::new(cluster, topic))
     }
 
-    pub(crate) fn is_in_cluster(&self, cluster: &str) -> bool {
-        self.cluster == Self::new(cluster, 0).cluster
+    /// Checks that the topic is in the cluster with this ID.
+    pub(crate) fn check_cluster(&self, cluster: &str) -> Result<(), String> {
+        let found = Self::new(cluster, 0).cluster;
+        if self.cluster == found {
+            return Ok(());
+        }
+        Err(format!(
+            "the topic was copied from cluster {}, but the source is cluster {found}; correct --from, or delete the \
+             mirror to copy it again",
+            self.cluster
+        ))
     }
 
     /// Checks that the topic which the source has now is this one. A source gets topic IDs when it is upgraded.
     pub(crate) fn check(&self, found: &Self) -> Result<(), String> {
-        if self.cluster != found.cluster {
-            return Err(format!(
-                "the topic was copied from cluster {}, but the source is cluster {}; correct --from, or delete the \
-                 mirror to copy it again",
-                self.cluster, found.cluster
-            ));
-        }
+        self.check_cluster(&found.cluster)?;
         if self.topic != 0 && self.topic != found.topic {
             return Err(
                 "the topic has another ID in the source now, so it was deleted and created again; promote the \

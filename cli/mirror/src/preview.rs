@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use futures::{StreamExt, TryStreamExt, stream};
-use quorate::{ArchiveRequest, Name, TopicName, TopicOptions};
+use quorate::{ArchiveRequest, Grant, Name, NamePattern, TopicName, TopicOptions};
 
 use crate::{
     Mirror, MirrorError, REQUESTS_IN_FLIGHT_MAX,
@@ -70,8 +70,14 @@ impl Mirror {
         let surveyed = self.survey().await?;
         let nodes = self.target.cluster_info().await?.nodes.len();
         let mut preview = Preview { topics: Vec::new(), groups: Vec::new(), warnings: Vec::new() };
+        let rights = self.target.own_rights().await?;
+        let lacks = |grant: String| {
+            let is_held = Grant::parse(&grant).is_ok_and(|wanted| rights.hold(&wanted));
+            (!is_held).then(|| format!("it needs the permission `{grant}` in this cluster"))
+        };
         for topic in &surveyed {
-            let mut action = self.action(topic, nodes).await;
+            let permitted = lacks(format!("manage {}", topic.name)).map_or(Ok(()), Err);
+            let mut action = permitted.and(self.action(topic, nodes).await);
             let mut offset_count = None;
             if let Ok(source) = &topic.source {
                 preview.warnings.extend(source.warnings(&topic.name));
@@ -91,6 +97,10 @@ impl Mirror {
         let names: BTreeSet<String> = surveyed.iter().map(|topic| topic.name.to_string()).collect();
         let groups = self.read_groups(&names).await?;
         preview.groups = groups.offsets.into_keys().collect();
+        for group in &preview.groups {
+            let lacking = lacks(format!("manage group:{}", NamePattern::Exactly(group.clone())));
+            preview.warnings.extend(lacking.map(|reason| format!("group {group} cannot be copied: {reason}")));
+        }
         preview.warnings.extend(groups.failures.iter().map(ToString::to_string));
         Ok(preview)
     }

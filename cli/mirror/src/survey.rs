@@ -37,8 +37,10 @@ pub(crate) struct Surveyed {
     pub(crate) name: TopicName,
     /// The topic in the source, or the reason why it cannot be read.
     pub(crate) source: Result<SourceTopic, String>,
-    /// True if the topic is no mirror, and the source says that it has no such topic.
+    /// True if the topic is not a mirror, and the source says that it has no such topic.
     pub(crate) is_gone_from_source: bool,
+    /// True if the topic is a mirror of another cluster.
+    pub(crate) is_of_other_cluster: bool,
     pub(crate) target: TargetTopic,
 }
 
@@ -70,7 +72,7 @@ impl Mirror {
         let topics = cluster.topics.iter().filter(|topic| !topic.is_internal);
         let topics = topics.filter_map(|topic| Some((topic.name.parse().ok().filter(is_selected)?, topic)));
         let topics: BTreeMap<TopicName, _> = topics.collect();
-        let is_of_source = |mirror: &&MirrorInfo| SourceId::of(&mirror.options).is_in_cluster(&cluster.id);
+        let is_of_source = |mirror: &&MirrorInfo| SourceId::of(&mirror.options).check_cluster(&cluster.id).is_ok();
         let mirrored = mirrors.iter().filter(is_of_source).map(|mirror| mirror.name.clone()).filter(is_selected);
         let names: BTreeSet<TopicName> =
             topics.keys().cloned().chain(mirrored).chain(self.selection.named_topics()).collect();
@@ -78,6 +80,7 @@ impl Mirror {
         let mut configs = self.source.configs(&source_names).await?;
         let mut mirrors: BTreeMap<_, _> = mirrors.into_iter().map(|mirror| (mirror.name.clone(), mirror)).collect();
         let mut lookups = Vec::new();
+        let mut is_of_other_cluster = Vec::new();
         for name in names {
             let source = topics.get(&name).and_then(|topic| {
                 let configs = configs.remove(&topic.name)?.map_err(|error| error.to_string());
@@ -89,9 +92,15 @@ impl Mirror {
                 }))
             });
             let mirror = mirrors.remove(&name);
+            let other_cluster =
+                mirror.as_ref().and_then(|mirror| SourceId::of(&mirror.options).check_cluster(&cluster.id).err());
+            is_of_other_cluster.push(other_cluster.is_some());
+            let source = other_cluster.map(Err).or(source);
             lookups.push(self.complete(name, source, mirror));
         }
-        stream::iter(lookups).buffered(REQUESTS_IN_FLIGHT_MAX).try_collect().await
+        let surveyed: Vec<Surveyed> = stream::iter(lookups).buffered(REQUESTS_IN_FLIGHT_MAX).try_collect().await?;
+        let marked = surveyed.into_iter().zip(is_of_other_cluster);
+        Ok(marked.map(|(topic, is_of_other_cluster)| Surveyed { is_of_other_cluster, ..topic }).collect())
     }
 
     /// Looks up a topic in each cluster whose listing does not have it.
@@ -114,7 +123,9 @@ impl Mirror {
                     error.to_string()
                 }
                 Err(error) if error.is_unknown_topic() => {
-                    "it does not exist in the source any more; promote the mirror with --force, or delete it".to_owned()
+                    "it does not exist in the source any more, or the user may no longer see it; check the permissions \
+                     first, and otherwise promote the mirror with --force or delete it"
+                        .to_owned()
                 }
                 Err(error) => error.to_string(),
             }),
@@ -123,7 +134,7 @@ impl Mirror {
             Some(mirror) => TargetTopic::Mirror(mirror),
             None => self.look_up(&name).await?,
         };
-        Ok(Surveyed { name, source, is_gone_from_source, target })
+        Ok(Surveyed { name, source, is_gone_from_source, is_of_other_cluster: false, target })
     }
 
     /// Returns a topic that has just been created. A lookup may reach a node that does not know it yet.

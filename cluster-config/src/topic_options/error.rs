@@ -71,10 +71,10 @@ pub enum TopicOptionError {
     #[error("the options of a topic are limited to {OPTIONS_BYTES_MAX} bytes in all; reset some of them")]
     TooLarge,
     /// An option of mirrors is set on another topic.
-    #[error("{0} cannot be set, because the topic is not a mirror; `quorate mirror run` creates mirrors")]
+    #[error("{0} cannot be set, because the topic is not a mirror; `quorate mirror run TOPIC` creates mirrors")]
     NotMirrored(&'static str),
     /// The source of a mirror is changed.
-    #[error("mirror.source cannot be changed; to make the topic writable, run `quorate mirror promote`")]
+    #[error("mirror.source cannot be changed; to make the topic writable, run `quorate mirror promote TOPIC`")]
     MirrorSource,
 }
 

@@ -44,7 +44,7 @@ impl TopicOptions {
         if !self.is_mirror() {
             return Ok(());
         }
-        Err(format!("topic {topic} is a read-only mirror; to {action}, first run `quorate mirror promote`"))
+        Err(format!("topic {topic} is a read-only mirror; to {action}, first run `quorate mirror promote {topic}`"))
     }
 
     /// Returns the changes that take effect on an existing topic with these options. In a mirror, what a user sets

@@ -203,7 +203,7 @@ pub static TOPIC_OPTIONS: &[TopicOption] = &[
         MIRROR_SOURCE,
         Text,
         "The cluster ID and the topic ID from which a mirror is copied. The topic is read-only while this is set. \
-         `quorate mirror run` sets it on new topics, and only `quorate mirror promote` removes it.",
+         `quorate mirror run TOPIC` sets it on new topics, and only `quorate mirror promote TOPIC` removes it.",
         Implemented,
     )
     .since(MIRROR_LEVEL),

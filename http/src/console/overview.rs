@@ -17,6 +17,7 @@ use super::{
     rates::Rate,
     snapshot::{Snapshot, see},
     text::text,
+    topics::failing_mirrors,
 };
 use crate::{Shared, caller::Caller, problem::Problem};
 
@@ -44,7 +45,7 @@ async fn content(shared: &Shared, caller: &Caller) -> Result<Markup, Problem> {
         };
         (history.since(&info, &conditions), rates)
     });
-    let behind = groups::furthest(shared, caller, GROUPS).await;
+    let (behind, mirrors) = tokio::join!(groups::furthest(shared, caller, GROUPS), failing_mirrors(caller));
     let archive = if rights.may_monitor() {
         archive::section(caller).await
     } else {
@@ -58,6 +59,7 @@ async fn content(shared: &Shared, caller: &Caller) -> Result<Markup, Problem> {
                  full disk, require the permission " code { "monitor" } "." }
         }
         div #overview data-live {
+            (mirrors)
             div.columns { (charts(&rates)) }
             (figures(&info, &topics))
             (behind)

@@ -102,7 +102,7 @@ impl MirrorView {
 
 impl MirrorPartitionView {
     fn new(partition: u32, progress: &MirrorProgress, now_ms: i64) -> Self {
-        const NO_COPIER: &str = "no copier reports any progress; check that `quorate mirror run` is running";
+        const NO_COPIER: &str = "no copier reports any progress; check that `quorate mirror run TOPIC` is running";
         let state = progress.state(now_ms);
         let problem = progress.problem.as_ref().map_or(NO_COPIER, |problem| &problem.message);
         Self {

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use quorate::{Record, mirror::MirrorState};
+use quorate::{
+    PartitionId, Record,
+    mirror::{MirrorState, Mirrors, OffsetCopy},
+};
 use quorate_fake_kafka::{Format, GroupKind};
 use quorate_mirror::{MirrorError, Promoted, force_promotion};
 use tokio::time::timeout;
@@ -104,6 +107,18 @@ async fn a_promotion_notices_another_log_of_the_same_length_without_a_copier() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_copied_offset_that_the_source_no_longer_shows_prevents_the_promotion() {
+    let setup = Setup::new(1).await;
+    setup.source().append(&records(0..5));
+    let _copier = setup.copier();
+    setup.wait_for_copy().await;
+    let partition = PartitionId { topic: setup.client.topic(&name("orders")).await.unwrap().id, index: 0 };
+    let copy = OffsetCopy { partition, expected: None, offset: 3, metadata: String::new() };
+    Mirrors::of(&setup.client).copy_offsets(&"hidden".parse().unwrap(), vec![copy]).await.unwrap();
+    setup.assert_refused("group hidden has copied offsets that the source no longer shows", || {}).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_forced_promotion_needs_no_source_and_a_later_one_names_the_stranded_offsets() {
     let setup = Setup::new(1).await;
     setup.source().append(&records(0..10));
@@ -124,6 +139,11 @@ async fn a_forced_promotion_needs_no_source_and_a_later_one_names_the_stranded_o
     (0..2).for_each(|broker| setup.kafka.start_broker(broker));
     let error = setup.promote_while(|| {}).await.unwrap_err().to_string();
     assert!(error.contains("10 to 12 in partition 0 of orders"), "{error}");
+    setup.kafka.create_topic("newer", 1);
+    setup.kafka.partition("newer", 0).append(&records(0..2));
+    let error = setup.mirror_of(&["*/*"]).promote(QUIET_TIME, |_| {}).await.unwrap_err().to_string();
+    assert!(error.contains("0 to 1 in partition 0 of newer, 10 to 12 in"), "{error}");
+    assert!(force_promotion(&setup.client, &setup.mirror_of(&["none*"]).selection).await.is_err());
     setup.source().truncate(0, true);
     setup.source().append(&records(100..105));
     let error = setup.promote_while(|| {}).await.unwrap_err().to_string();

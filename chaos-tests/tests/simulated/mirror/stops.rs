@@ -106,8 +106,14 @@ async fn a_deleted_topic_and_another_cluster_stop_the_copy_and_delete_nothing() 
     setup.kafka.delete_topic("orders");
     assert_stops(&setup, "does not exist", 10).await;
     let setup = copied_and_killed(|_| {}).await;
+    let copier = setup.copier();
+    copier.wait_for_line("copying topic orders").await;
     setup.kafka.set_cluster_id("another");
-    assert_stops(&setup, "but the source is cluster another", 10).await;
+    setup.kafka.break_connections();
+    copier.wait_for_line("but the source is cluster another").await;
+    setup.wait_for_state(MirrorState::Stopped).await;
+    let error = setup.mirror().run(drop).await.unwrap_err().to_string();
+    assert!(error.contains("but the source is cluster another"), "{error}");
     assert_eq!(setup.copied("orders", 0).await.len(), 10);
 }
 

@@ -126,7 +126,10 @@ impl Copier<'_> {
                         .local
                         .iter()
                         .map(|group| format!("group {group} was used in this cluster, so it keeps its own offsets until it is deleted here"));
-                    let current = failures.map(ToString::to_string).chain(local).collect();
+                    let vanished = round.vanished.iter().map(|group| {
+                        format!("group {group} is no longer copied: the source has deleted its offsets, or the user may no longer describe it")
+                    });
+                    let current = failures.map(ToString::to_string).chain(local).chain(vanished).collect();
                     has_failed = !groups.failures.is_empty() || !round.failures.is_empty();
                     current
                 }

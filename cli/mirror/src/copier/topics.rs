@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use quorate::{ErrorCode, TopicAlteration, TopicName, TopicOptionChanges, mirror::MirrorInfo};
+use quorate::{
+    ErrorCode, TopicAlteration, TopicName, TopicOptionChanges,
+    mirror::{MirrorInfo, MirrorProgress},
+};
 use tokio::time::{sleep, timeout};
 
 use super::{Copier, Followed, Warnings};
@@ -12,6 +15,7 @@ use crate::{
     error::listed,
     partition::TopicRules,
     survey::{NOT_A_MIRROR, SourceTopic, Surveyed, TargetTopic, check_partition_count},
+    time::now_ms,
 };
 
 /// The pause between two surveys.
@@ -145,6 +149,11 @@ impl Copier<'_> {
             TargetTopic::Missing => applied.needs_retry = true,
             TargetTopic::Promoted(_) => applied.promoted.push(name),
             TargetTopic::Ordinary(_) => applied.obstacles.push(format!("topic {name} is not copied: {NOT_A_MIRROR}")),
+            // The copier of that cluster reports its progress.
+            TargetTopic::Mirror(_) if topic.is_of_other_cluster && !self.followed.lock().contains_key(&name) => {
+                let reason = topic.original().err().unwrap_or_default();
+                applied.obstacles.push(format!("topic {name} is not copied: {reason}"));
+            }
             TargetTopic::Mirror(mirror) => {
                 let rules = self.adapt(mirror, &topic, &mut applied).await;
                 if let Err(error) = self.follow(mirror, rules, topic.original().ok()).await {
@@ -171,7 +180,7 @@ impl Copier<'_> {
             applied.needs_retry |= error.is_retryable();
             applied.warnings.push(format!(
                 "topic {name} does not get the configs of the source: {error}; to keep an option as it is, set it with \
-                 `quorate topic alter`"
+                 `quorate topic alter {name}`"
             ));
         }
         let obstacle = self.add_partitions(mirror, source, applied).await.err();
@@ -217,7 +226,14 @@ impl Copier<'_> {
         if running >= Some(wanted as usize) {
             return Ok(());
         }
-        let stored = self.mirror.mirrors().progress(mirror.id, Vec::new()).await?.partitions;
+        let mut stored = self.mirror.mirrors().progress(mirror.id, Vec::new()).await?.partitions;
+        // A new partition would count as stale until its first report.
+        let begun = MirrorProgress { advanced_at_ms: Some(now_ms()), ..MirrorProgress::default() };
+        let new = (0..).zip(&stored).filter(|(_, progress)| **progress == MirrorProgress::default());
+        let reports: Vec<_> = new.map(|(index, _)| (index, begun.clone())).collect();
+        if !reports.is_empty() {
+            stored = self.mirror.mirrors().progress(mirror.id, reports).await?.partitions;
+        }
         if stored.len() < wanted as usize {
             self.survey_needed.notify_one();
         }

@@ -4,6 +4,7 @@ use quorate::{
     ErrorCode,
     mirror::{MirrorProblem, Severity},
 };
+use quorate_kafka_client::Error as SourceError;
 
 /// The reason why an attempt to copy a partition has ended.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -40,10 +41,13 @@ impl Interruption {
     }
 }
 
-impl From<quorate_kafka_client::Error> for Interruption {
-    fn from(error: quorate_kafka_client::Error) -> Self {
+impl From<SourceError> for Interruption {
+    fn from(error: SourceError) -> Self {
         // The next attempt finds out at which end of the log the offset is missing.
-        let is_transient = error.is_offset_out_of_range() || error.is_retryable() && !error.is_unknown_topic();
+        let is_out_of_range = error.is_offset_out_of_range();
+        // The same settings have worked before, and a broker that is starting may reject them.
+        let is_of_connection = matches!(error, SourceError::Tls { .. } | SourceError::Login { .. });
+        let is_transient = is_out_of_range || is_of_connection || error.is_retryable() && !error.is_unknown_topic();
         let severity = if is_transient { Severity::Transient } else { Severity::Stopped };
         Self::new(severity, error.to_string())
     }

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate::{
-    Name, PartitionId, TopicName,
+    Name, PartitionId, TopicId, TopicName,
     mirror::{MirrorInfo, MirrorPromotion, MirrorState},
 };
 use tokio::time::sleep;
@@ -34,7 +34,7 @@ pub struct Promoted {
     pub promoted_earlier: Vec<TopicName>,
     /// The groups that continue where they stopped in the source.
     pub groups: Vec<Name>,
-    /// The groups that keep offsets which they have committed in this cluster, or no longer have in the source.
+    /// The groups that keep offsets which they have committed in this cluster.
     pub local_groups: Vec<Name>,
 }
 
@@ -42,7 +42,7 @@ pub struct Promoted {
 #[derive(Default)]
 pub(super) struct Candidates {
     pub(super) mirrors: BTreeMap<TopicName, (MirrorInfo, SourceTopic)>,
-    /// The topics that are no mirrors.
+    /// The topics that are not mirrors, including those that the target lacks.
     writable: BTreeMap<TopicName, Writable>,
 }
 
@@ -66,18 +66,25 @@ impl Mirror {
     /// After any other error, a repetition tells whether the topics were promoted.
     pub async fn promote(&self, quiet_time: Duration, waiting: impl FnOnce(&[Name])) -> Result<Promoted, MirrorError> {
         let candidates = self.candidates().await?;
+        let mut missing = candidates.writable.iter().filter(|(_, topic)| topic.partitions == 0);
+        let missing =
+            missing.next().map(|(name, _)| not_ready(name, "it has not been copied; run `quorate mirror run TOPIC`"));
+        let has_promoted = candidates.writable.values().any(|topic| topic.partitions > 0);
+        // After a failover, the topics that were not copied are among the losses to list.
+        let missing = match missing {
+            Some(missing) if !candidates.mirrors.is_empty() || !has_promoted => return Err(missing),
+            missing => missing,
+        };
         let mut promoted =
             Promoted { promoted_earlier: candidates.writable.keys().cloned().collect(), ..Promoted::default() };
         if let Some(stranded) = self.stranded(&candidates.writable).await? {
             return Err(match candidates.mirrors.is_empty() {
                 true => MirrorError::NoTopics(format!("no selected topic is a mirror, and {stranded}")),
-                false => {
-                    MirrorError::NotReady(format!("some selected topics are no mirrors, so leave them out: {stranded}"))
-                }
+                false => MirrorError::NotReady(format!("select only mirrors: for other topics, {stranded}")),
             });
         }
         if candidates.mirrors.is_empty() {
-            return Ok(promoted);
+            return missing.map_or(Ok(promoted), Err);
         }
         let counts = candidates.partition_counts();
         let before = SourceState::read(self, &counts).await?;
@@ -122,11 +129,13 @@ impl Mirror {
             };
             match topic.target {
                 TargetTopic::Missing => {
-                    return Err(not_ready(&topic.name, "it has not been copied; run `quorate mirror run`"));
+                    // A topic without partitions has no ID to look up.
+                    let writable = Writable { id: TopicId(0), partitions: 0, source_partitions: source.partitions };
+                    candidates.writable.insert(topic.name, writable);
                 }
                 TargetTopic::Mirror(mirror) if mirror.config.partitions != source.partitions => {
                     let reason = format!(
-                        "it has {} partitions, but {} in the source; keep `quorate mirror run` running",
+                        "it has {} partitions, but {} in the source; keep `quorate mirror run TOPIC` running",
                         mirror.config.partitions, source.partitions
                     );
                     return Err(not_ready(&topic.name, reason));
@@ -174,7 +183,7 @@ impl Mirror {
             }
             let mut has_changed = false;
             for (name, (mirror, source)) in &candidates.mirrors {
-                let advice = "to keep an option as it is, set it with `quorate topic alter`";
+                let advice = format!("to keep an option as it is, set it with `quorate topic alter {name}`");
                 let copied = self.copy_configs(mirror, source).await;
                 has_changed |= copied.map_err(|error| not_ready(name, format!("{error}; {advice}")))?;
             }
@@ -202,7 +211,7 @@ impl Mirror {
             return Ok(());
         }
         Err(MirrorError::NotReady(format!(
-            "the copy is behind in {}; keep `quorate mirror run` running until `quorate mirror status` shows no lag",
+            "the copy is behind in {}; keep `quorate mirror run TOPIC` running until `quorate mirror status` shows no lag",
             listed(behind)
         )))
     }

@@ -45,13 +45,18 @@ pub struct ForcedPartition {
 /// Makes the selected mirrors writable as they are. Returns those that were not promoted before.
 ///
 /// # Errors
-/// If a named topic does not exist, or a partition has no leader. It is safe to retry.
+/// If no topic matches, a named one does not exist, or a partition has no leader. It is safe to retry.
 pub async fn force_promotion(target: &Client, selection: &Selection) -> Result<Vec<Forced>, MirrorError> {
     let mirrors = Mirrors::of(target);
     let mut selected = mirrors.list().await?;
     selected.retain(|mirror| selection.has_topic(&mirror.name));
     for name in selection.named_topics() {
         target.topic(&name).await?;
+    }
+    if selected.is_empty() && !target.topics().await?.iter().any(|topic| selection.has_topic(&topic.name)) {
+        return Err(MirrorError::NoTopics(
+            "no topic matches; list the mirrors with `quorate mirror status`".to_owned(),
+        ));
     }
     let reads: Vec<_> = selected.iter().map(|mirror| end_offsets(&mirrors, mirror)).collect();
     let ends: Vec<Vec<u64>> = stream::iter(reads).buffered(TOPICS_IN_FLIGHT_MAX).try_collect().await?;

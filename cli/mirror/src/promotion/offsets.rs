@@ -25,9 +25,10 @@ const OFFSET_ROUNDS_MAX: usize = 5;
 const NEVER_COMMITTED: CommittedOffset = CommittedOffset { offset: u64::MAX, committed_at_ms: i64::MIN };
 
 impl Mirror {
-    /// Returns the selected groups that have an offset in a mirror which will not be that of the source: a local
-    /// commit, or the copy of an offset that the source has deleted since. The source may also just hide the group, so
-    /// such a copy is not deleted.
+    /// Returns the selected groups that have committed locally in a mirror.
+    ///
+    /// Fails for a copied offset whose original is gone. The source may have deleted it, but may also just hide the
+    /// group.
     pub(super) async fn groups_with_own_offsets(
         &self,
         candidates: &Candidates,
@@ -48,7 +49,7 @@ impl Mirror {
         group: Name,
         topics: &BTreeMap<TopicId, String>,
         source: &SourceGroups,
-    ) -> Result<Option<Name>, quorate::Error> {
+    ) -> Result<Option<Name>, MirrorError> {
         let mut committed = match self.target.group(&group).await {
             Err(error) if error.code() == Some(ErrorCode::UnknownGroup) => return Ok(None),
             found => found?.committed,
@@ -56,10 +57,7 @@ impl Mirror {
         committed.retain(|(partition, _)| topics.contains_key(&partition.topic));
         let originals = source.offsets.get(&group).into_iter().flatten();
         let originals: BTreeSet<_> = originals.map(|original| (Some(&original.topic), original.partition)).collect();
-        if committed.iter().any(|(partition, _)| !originals.contains(&(topics.get(&partition.topic), partition.index)))
-        {
-            return Ok(Some(group));
-        }
+        let mut is_local = false;
         for chunk in committed.chunks(limits::OFFSETS_PER_COMMIT_MAX) {
             let expected = Some(NEVER_COMMITTED);
             let trials = chunk.iter().map(|(partition, _)| OffsetCopy {
@@ -69,11 +67,19 @@ impl Mirror {
                 metadata: String::new(),
             });
             let results = self.mirrors().copy_offsets(&group, trials.collect()).await?;
-            if results.iter().any(|result| result.outcome == CopyOutcome::Local) {
-                return Ok(Some(group));
+            for ((partition, _), result) in chunk.iter().zip(results) {
+                if result.outcome == CopyOutcome::Local {
+                    is_local = true;
+                } else if !originals.contains(&(topics.get(&partition.topic), partition.index)) {
+                    return Err(MirrorError::NotReady(format!(
+                        "group {group} has copied offsets that the source no longer shows; check that the user may \
+                         describe the group there, and otherwise delete the group in this cluster or leave it out \
+                         with --groups"
+                    )));
+                }
             }
         }
-        Ok(None)
+        Ok(is_local.then_some(group))
     }
 
     /// Copies the offsets until the target confirms all of them. Returns the groups that keep their own.

@@ -8,7 +8,7 @@ use quorate::{PartitionId, TopicId, TopicName, mirror::MirrorPosition};
 use super::source_state::{PARTITIONS_IN_FLIGHT_MAX, SourcePartition};
 use crate::{Mirror, MirrorError, error::listed, partition::shortened_to};
 
-/// A topic that is no mirror.
+/// A topic that is not a mirror.
 #[derive(Clone, Copy)]
 pub(super) struct Writable {
     pub(super) id: TopicId,

@@ -11,7 +11,7 @@ use super::{SourceArgs, delay_text, names};
 use crate::args::duration;
 use crate::context::Context;
 use crate::error::{Failure, note, warn};
-use crate::output::{Columns, View, milliseconds, shell_quoted};
+use crate::output::{Columns, View, milliseconds};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -47,7 +47,7 @@ struct PromotedView {
     promoted_earlier: Vec<String>,
     /// The groups that continue where they stopped in the source.
     groups: Vec<String>,
-    /// The groups that keep offsets which they have committed in this cluster, or no longer have in the source.
+    /// The groups that keep offsets which they have committed in this cluster.
     local_groups: Vec<String>,
 }
 
@@ -81,10 +81,8 @@ pub(super) async fn run(context: &Context, args: PromoteArgs) -> Result<(), Fail
     let waiting = |own_groups: &[quorate::Name]| {
         for group in own_groups {
             warn(&format!(
-                "group {group} keeps offsets that differ from those of the source, because it was used in this \
-                 cluster or the source no longer has them; to follow the source instead, interrupt this command, and \
-                 first run `quorate group delete {}`",
-                shell_quoted(group.as_str())
+                "group {group} was used in this cluster, so it keeps its own offsets; to take those of the source \
+                 instead, interrupt this command, and first delete the group here"
             ));
         }
         note(&format!("checking that the source does not change for {quiet_time}"));
@@ -116,7 +114,7 @@ impl View for PromotedView {
     fn text(&self) -> String {
         let lines = [
             ("promoted", &self.topics),
-            ("already promoted", &self.promoted_earlier),
+            ("already writable", &self.promoted_earlier),
             ("groups that continue where they stopped", &self.groups),
             ("groups that keep their own offsets", &self.local_groups),
         ];
@@ -149,7 +147,7 @@ impl ForcedView {
 impl View for ForcedView {
     fn text(&self) -> String {
         if self.topics.is_empty() {
-            return "no selected topic is a mirror, so nothing was promoted".to_owned();
+            return "the selected topics are already writable".to_owned();
         }
         let headers = ["TOPIC", "PARTITION", "END", "KNOWN MISSING", "DELAY", "LAST PROBLEM"];
         let mut columns = Columns::new(&headers).right(&[1, 2, 3, 4]);

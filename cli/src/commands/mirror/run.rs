@@ -149,7 +149,8 @@ impl View for PreviewView {
         }
         let mut groups = Columns::new(&["GROUP"]);
         self.groups.iter().for_each(|group| groups.row([group.clone()]));
-        let no_groups = || "no consumer group that you may describe has offsets in these topics".to_owned();
+        let no_groups =
+            || "no consumer group that is selected, and that you may describe, has offsets in these topics".to_owned();
         format!("{}\n\n{}", columns.text(), if self.groups.is_empty() { no_groups() } else { groups.text() })
     }
 }

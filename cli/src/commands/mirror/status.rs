@@ -51,8 +51,11 @@ pub(super) async fn run(context: &Context, args: StatusArgs) -> Result<(), Failu
     let is_listed = |name: &String| mirrors.iter().any(|mirror| mirror.topic == *name);
     if let Some(name) = selection.named_topics().map(|name| name.to_string()).find(|name| !is_listed(name)) {
         return Err(Failure::message(format!(
-            "topic {name} is not a mirror, it may have been promoted; list the mirrors with `quorate mirror status`"
+            "no mirror is named {name}, although a promoted topic may be; list the mirrors with `quorate mirror status`"
         )));
+    }
+    if mirrors.is_empty() && !selects_all {
+        return Err(Failure::message("no mirror matches; list the mirrors with `quorate mirror status`"));
     }
     let partitions = mirrors.iter().flat_map(|mirror| &mirror.partitions);
     let failed = partitions.filter(|partition| partition.problem.is_some()).count() as u64;

@@ -67,6 +67,12 @@ async fn content(shared: &Shared, caller: &Caller, fields: &Fields) -> Result<Ma
     sort(&mut rows, order);
     let part = Part::of(fields, rows.len());
     let options = options(caller, part.rows(&rows)).await;
+    let has_mirrors = options.iter().flatten().any(TopicOptions::is_mirror);
+    let mirrors = if has_mirrors {
+        super::failing_mirrors(caller).await
+    } else {
+        html! {}
+    };
     let link = |sort: &str, from: usize| {
         let query = utf8_percent_encode(fields.get("q"), NON_ALPHANUMERIC);
         format!("/console/topics?q={query}&sort={sort}&from={from}{}", if shows_own { "&own" } else { "" })
@@ -79,6 +85,7 @@ async fn content(shared: &Shared, caller: &Caller, fields: &Fields) -> Result<Ma
             @if rights.may_create_topics() { a.button href="/console/new-topic" { "Create a topic" } }
         }
         div #topics data-live {
+            (mirrors)
             @if rows.is_empty() {
                 p.note {
                     @if all.is_empty() { "There are no topics that you can see." }

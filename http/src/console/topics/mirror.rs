@@ -30,7 +30,7 @@ pub(in crate::console) async fn section(caller: &Caller, topic: &TopicInfo, opti
     html! {
         section #mirror {
             p.note {
-                "This topic is a read-only mirror. " code { "quorate mirror promote" } " makes it writable."
+                "This topic is a read-only mirror. " code { "quorate mirror promote TOPIC" } " makes it writable."
                 @if options.follows_source_retention() { " Until then, its retention follows the source." }
             }
             @match view {
@@ -66,5 +66,23 @@ fn status(view: &MirrorView) -> Markup {
             }
         }
         @if problems.len() > PROBLEMS_SHOWN_MAX { p.muted { code { "quorate mirror status" } " lists all problems." } }
+    }
+}
+
+/// Lists the mirrors that are stale or stopped. Renders nothing if there are none, or if that is not known in time.
+pub(in crate::console) async fn failing(caller: &Caller) -> Markup {
+    let listing = MirrorView::list(&caller.client, |_| true);
+    let listed = timeout(caller.host.extended(PROGRESS_TIMEOUT), listing).await.ok().and_then(Result::ok);
+    let mut mirrors = listed.unwrap_or_default();
+    mirrors.retain(|mirror| !mirror.problems().is_empty());
+    html! {
+        @for mirror in mirrors.iter().take(PROBLEMS_SHOWN_MAX) {
+            p.problem {
+                "The mirror "
+                @if let Ok(name) = mirror.topic.parse() { a href=(super::address(&name)) { (text(&mirror.topic)) } }
+                " is " (mirror.state) "."
+            }
+        }
+        @if mirrors.len() > PROBLEMS_SHOWN_MAX { p.muted { code { "quorate mirror status" } " lists all mirrors." } }
     }
 }

@@ -24,7 +24,7 @@ use super::layout::{self, Section};
 use crate::{Shared, caller::Caller, problem::Problem};
 
 pub(super) use list::held;
-pub(super) use mirror::section as mirror_section;
+pub(super) use mirror::{failing as failing_mirrors, section as mirror_section};
 pub(super) use state::{ReplicaHealth, reason};
 
 use state::Trouble;
