@@ -42,7 +42,7 @@ async fn the_api_and_the_console_show_the_state_of_a_mirror() {
     let list = api.get("/console/topics").await;
     assert!(list.text().contains(">mirror<") && list.text().contains("follows the source"), "{}", list.text());
     for page in [list, api.get("/console").await] {
-        assert!(page.text().contains("orders</a> is stopped."), "{}", page.text());
+        assert!(page.text().contains("orders</bdi></a> is stopped."), "{}", page.text());
     }
 }
 
