@@ -36,7 +36,7 @@ const RECORDS_BYTES_MIN: usize = 200;
 /// Faults may keep a copier from starting, but not with these errors.
 const FALSE_REASONS: [&str; 2] = ["no topic of the source matches", "is not a mirror"];
 
-/// Starts a copier again and again, until it ends by itself.
+/// Starts a copier again and again, until it exits.
 pub(super) fn run(scene: &Scene, number: u64) {
     let mut random = scene.choices.random(10 + number);
     loop {
@@ -79,7 +79,7 @@ async fn copy(scene: &Scene, dialer: &Dialer, number: u64) -> Result<(), String>
     mirror.run(log).await.map_err(text)
 }
 
-/// Pauses the copier now and then, and returns when it is to be killed. A healed copier must recover by itself.
+/// Pauses the copier now and then, and returns when it is to be killed. A healed copier must recover without a restart.
 async fn disturb(scene: &Scene, dialer: &Dialer, random: &mut SplitMix64) {
     loop {
         sleep(Duration::from_millis(random.below(CALM_MS_MAX))).await;

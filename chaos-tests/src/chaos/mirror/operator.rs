@@ -208,7 +208,7 @@ impl Operator<'_> {
         let mut is_forced = choices.is_forced;
         if !(is_early && is_forced) {
             self.stop_traffic();
-            // A checked promotion has to notice by itself that the copy is behind.
+            // A checked promotion must detect that the copy is behind.
             if is_forced || choices.accident.is_some() {
                 is_forced |= self.wait_for_copy().await?;
             }
