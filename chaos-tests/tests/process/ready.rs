@@ -140,6 +140,7 @@ async fn a_node_tells_what_its_topics_hold_and_how_far_behind_groups_are() {
     cli.ok(&["topic", "create", "orders", "--partitions", "1", "--replication-factor", "2"], b"").await;
     cli.ok(&["topic", "create", "prices", "--replication-factor", "2", "--config", "cleanup.policy=compact"], b"")
         .await;
+    cli.ok(&["topic", "create", "standby", "--replication-factor", "2", "--config", "mirror.source=a/1"], b"").await;
     cli.ok(&["produce", "orders"], b"one\ntwo\n").await;
     cli.ok(&["consume", "orders", "--group", "billing"], b"").await;
     cli.ok(&["produce", "orders"], b"three\nfour\nfive\n").await;
@@ -151,6 +152,7 @@ async fn a_node_tells_what_its_topics_hold_and_how_far_behind_groups_are() {
         "quorate_build_info{version=\"0.",
         "quorate_topic_records{topic=\"orders\"} 5",
         "quorate_consumer_group_lag{group=\"billing\",topic=\"orders\",partition=\"0\"} 3",
+        "quorate_mirror_partitions{topic=\"standby\",state=\"stopped\"} 0",
         "quorate_refusals_total{code=\"UnknownTopic\"} ",
         "quorate_http_requests_total{status=\"200\"} ",
         "quorate_append_duration_seconds_count ",
