@@ -9,8 +9,7 @@ use std::{
 use quorate_cluster_config::Address;
 
 use crate::{
-    Bounds, ClientConfig, Cluster, Config, Dial, Error, GroupOffset, Leader, Members, StableOffsets, Subscription,
-    Topic,
+    Bounds, ByGroup, ClientConfig, Cluster, Config, Dial, Error, Leader, Members, StableOffsets, Subscription, Topic,
     brokers::Brokers,
     coalescer::{Coalescer, Partition},
     connection::{Connector, Endpoint},
@@ -118,19 +117,13 @@ impl KafkaClient {
         self.0.groups.list().await
     }
 
-    /// Returns a group's committed offsets, ordered by partition. See [`Error::is_unstable`].
-    pub async fn group_offsets(&self, group: &str) -> Result<Vec<GroupOffset>, Error> {
-        let stable = self.0.groups.offsets(group, None).await?;
-        stable.unstable.map_or(Ok(stable.offsets), Err)
+    /// Returns the offsets that groups have in these topics.
+    pub async fn group_offsets(&self, groups: Vec<String>, topics: &BTreeSet<String>) -> ByGroup<StableOffsets> {
+        self.0.groups.offsets(groups, topics).await
     }
 
-    /// Returns the stable ones among the offsets that a group has in these topics.
-    pub async fn group_offsets_in(&self, group: &str, topics: &BTreeSet<String>) -> Result<StableOffsets, Error> {
-        self.0.groups.offsets(group, Some(topics)).await
-    }
-
-    /// Returns a group's members. A group that does not exist has none.
-    pub async fn group_members(&self, group: &str) -> Result<Members, Error> {
-        self.0.groups.members(group).await
+    /// Returns the members of groups. A group that does not exist has none.
+    pub async fn group_members(&self, groups: Vec<String>) -> ByGroup<Members> {
+        self.0.groups.members(groups).await
     }
 }

@@ -1,25 +1,19 @@
-//! Consumer groups: their list, their coordinators and their offsets.
+//! Consumer groups: their list and their offsets.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
-use futures::future::try_join_all;
-use parking_lot::Mutex;
+use futures::{StreamExt, TryStreamExt, future::try_join_all, stream};
 use quorate_kafka_protocol::{
     ErrorCode,
-    messages::{FindCoordinatorRequest, ListGroupsRequest, OffsetFetchRequest, OffsetFetchRequestGroup},
+    messages::{ListGroupsRequest, OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponseGroup},
 };
-use tokio::time::sleep;
 
-use crate::{Error, Members, brokers::Brokers, connection::Endpoint, error::check, members};
+use crate::{
+    ByGroup, Error, Members, brokers::Brokers, connection::Endpoint, coordinators::Coordinators, error::check, members,
+};
 
-/// The pauses between attempts while a coordinator is moving or loading.
-const BACKOFF_MS: [u64; 5] = [10, 100, 200, 400, 800];
-/// The size at which the cache of coordinators is emptied. Some applications create a group for each run.
-const COORDINATORS_MAX: usize = 100_000;
+/// The number of requests that replace one with several groups, and are in flight at once.
+const SINGLE_REQUESTS_IN_FLIGHT_MAX: usize = 4;
 
 /// A committed offset of a group.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,12 +39,12 @@ pub struct StableOffsets {
 
 pub(crate) struct Groups {
     brokers: Arc<Brokers>,
-    coordinators: Mutex<BTreeMap<String, Endpoint>>,
+    coordinators: Coordinators,
 }
 
 impl Groups {
     pub(crate) fn new(brokers: Arc<Brokers>) -> Self {
-        Self { brokers, coordinators: Mutex::default() }
+        Self { coordinators: Coordinators::new(brokers.clone()), brokers }
     }
 
     pub(crate) async fn list(&self) -> Result<Vec<String>, Error> {
@@ -63,106 +57,80 @@ impl Groups {
     }
 
     async fn list_at(&self, broker: Result<Endpoint, Error>) -> Result<Vec<String>, Error> {
-        let response = self.brokers.pool.send(&broker?, &ListGroupsRequest::default()).await?;
+        let broker = broker?;
+        let response = self.brokers.pool.send(&broker, &ListGroupsRequest::default()).await?;
         check(response.error_code, "the groups")?;
-        Ok(response.groups.into_iter().map(|group| group.group_id).collect())
+        let groups = response.groups.into_iter().map(|group| group.group_id);
+        // A broker lists the groups that it coordinates.
+        Ok(groups.inspect(|group| self.coordinators.remember(group, &broker)).collect())
     }
 
-    pub(crate) async fn offsets(&self, group: &str, topics: Option<&BTreeSet<String>>) -> Result<StableOffsets, Error> {
-        self.at_coordinator(group, |coordinator| self.offsets_at(coordinator, group, topics)).await
+    pub(crate) async fn offsets(&self, groups: Vec<String>, topics: &BTreeSet<String>) -> ByGroup<StableOffsets> {
+        self.coordinators.ask(groups, |coordinator, groups| self.offsets_at(coordinator, groups, topics)).await
     }
 
-    pub(crate) async fn members(&self, group: &str) -> Result<Members, Error> {
-        self.at_coordinator(group, |coordinator| members::describe(&self.brokers.pool, coordinator, group)).await
-    }
-
-    async fn at_coordinator<T, F>(&self, group: &str, request: impl Fn(Endpoint) -> F) -> Result<T, Error>
-    where
-        F: Future<Output = Result<T, Error>>,
-    {
-        let mut pauses = BACKOFF_MS.into_iter();
-        loop {
-            let cached = self.coordinators.lock().get(group).cloned();
-            let was_cached = cached.is_some();
-            let attempt = async {
-                let coordinator = match cached {
-                    Some(coordinator) => coordinator,
-                    None => self.find_coordinator(group).await?,
-                };
-                request(coordinator).await
-            };
-            let error = match attempt.await {
-                Err(error) if !error.is_unstable() => error,
-                result => return result,
-            };
-            self.coordinators.lock().remove(group);
-            let has_moved = match error.code() {
-                Some(ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE) => true,
-                Some(code) => code == ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
-                None => was_cached && error.is_retryable(),
-            };
-            match pauses.next() {
-                Some(ms) if has_moved => sleep(Duration::from_millis(ms)).await,
-                _ => return Err(error),
-            }
-        }
-    }
-
-    async fn find_coordinator(&self, group: &str) -> Result<Endpoint, Error> {
-        let request = FindCoordinatorRequest { key: group.into(), key_type: 0, coordinator_keys: vec![group.into()] };
-        let (from, response) = self.brokers.send_to_any(&request).await?;
-        let (code, host, port) = match response.coordinators.first() {
-            Some(found) => (found.error_code, &found.host, found.port),
-            None => (response.error_code, &response.host, response.port),
-        };
-        check(code, format_args!("group {group}"))?;
-        let coordinator = from.advertised(host, port)?;
-        let mut coordinators = self.coordinators.lock();
-        if coordinators.len() >= COORDINATORS_MAX {
-            coordinators.clear();
-        }
-        coordinators.insert(group.to_owned(), coordinator.clone());
-        Ok(coordinator)
+    pub(crate) async fn members(&self, groups: Vec<String>) -> ByGroup<Members> {
+        let describe = |coordinator, groups| members::describe(&self.brokers.pool, coordinator, groups);
+        self.coordinators.ask(groups, describe).await
     }
 
     async fn offsets_at(
         &self,
         coordinator: Endpoint,
-        group: &str,
-        wanted: Option<&BTreeSet<String>>,
-    ) -> Result<StableOffsets, Error> {
-        let groups = vec![OffsetFetchRequestGroup { group_id: group.into(), ..Default::default() }];
-        let request = OffsetFetchRequest { group_id: group.into(), topics: None, groups, require_stable: true };
-        let mut response = self.brokers.pool.send(&coordinator, &request).await?;
-        let (code, topics) = match response.groups.pop() {
-            Some(found) => (found.error_code, found.topics),
-            None => (response.error_code, response.topics),
-        };
-        // Share groups are listed, but have no such offsets.
-        if code == ErrorCode::GROUP_ID_NOT_FOUND {
-            return Ok(StableOffsets::default());
-        }
-        let subject = format!("the offsets of group {group}");
-        check(code, &subject)?;
-        let mut offsets = Vec::new();
-        let mut unstable = None;
-        for topic in topics.into_iter().filter(|topic| wanted.is_none_or(|wanted| wanted.contains(&topic.name))) {
-            for found in topic.partitions {
-                match check(found.error_code, &subject) {
-                    Err(error) if error.is_unknown_topic() => continue,
-                    Err(error) if error.is_unstable() => {
-                        unstable = Some(error);
-                        continue;
-                    }
-                    checked => checked?,
-                }
-                let Ok(partition) = u32::try_from(found.partition_index) else { continue };
-                let Ok(offset) = u64::try_from(found.committed_offset) else { continue };
-                let metadata = found.metadata.unwrap_or_default();
-                offsets.push(GroupOffset { topic: topic.name.clone(), partition, offset, metadata });
-            }
-        }
-        offsets.sort();
-        Ok(StableOffsets { offsets, unstable })
+        groups: Vec<String>,
+        topics: &BTreeSet<String>,
+    ) -> Result<ByGroup<StableOffsets>, Error> {
+        let mut found = self.fetch_offsets(&coordinator, &groups).await?;
+        let missing = groups.chunks(1).filter(|group| found.iter().all(|found| found.group_id != group[0]));
+        let singles: Vec<_> = missing.map(|group| self.fetch_offsets(&coordinator, group)).collect();
+        found.extend(stream::iter(singles).buffered(SINGLE_REQUESTS_IN_FLIGHT_MAX).try_concat().await?);
+        Ok(found.into_iter().map(|group| (group.group_id.clone(), stable_offsets(group, topics))).collect())
     }
+
+    /// Requests the offsets of groups. Before Kafka 3.0, a broker returns only those of the first one.
+    async fn fetch_offsets(
+        &self,
+        coordinator: &Endpoint,
+        groups: &[String],
+    ) -> Result<Vec<OffsetFetchResponseGroup>, Error> {
+        let group_id = groups.first().cloned().unwrap_or_default();
+        let groups =
+            groups.iter().map(|group| OffsetFetchRequestGroup { group_id: group.clone(), ..Default::default() });
+        let request = OffsetFetchRequest { group_id, topics: None, groups: groups.collect(), require_stable: true };
+        let response = self.brokers.pool.send(coordinator, &request).await?;
+        if !response.groups.is_empty() {
+            return Ok(response.groups);
+        }
+        let group_id = request.group_id;
+        Ok(vec![OffsetFetchResponseGroup { group_id, topics: response.topics, error_code: response.error_code }])
+    }
+}
+
+fn stable_offsets(group: OffsetFetchResponseGroup, wanted: &BTreeSet<String>) -> Result<StableOffsets, Error> {
+    // Share groups are listed, but have no such offsets.
+    if group.error_code == ErrorCode::GROUP_ID_NOT_FOUND {
+        return Ok(StableOffsets::default());
+    }
+    let subject = format!("the offsets of group {}", group.group_id);
+    check(group.error_code, &subject)?;
+    let mut offsets = Vec::new();
+    let mut unstable = None;
+    for topic in group.topics.into_iter().filter(|topic| wanted.contains(&topic.name)) {
+        for found in topic.partitions {
+            match check(found.error_code, &subject) {
+                Err(error) if error.is_unknown_topic() => continue,
+                Err(error) if error.is_unstable() => {
+                    unstable = Some(error);
+                    continue;
+                }
+                checked => checked?,
+            }
+            let Ok(partition) = u32::try_from(found.partition_index) else { continue };
+            let Ok(offset) = u64::try_from(found.committed_offset) else { continue };
+            let metadata = found.metadata.unwrap_or_default();
+            offsets.push(GroupOffset { topic: topic.name.clone(), partition, offset, metadata });
+        }
+    }
+    offsets.sort();
+    Ok(StableOffsets { offsets, unstable })
 }

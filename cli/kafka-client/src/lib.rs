@@ -11,6 +11,7 @@ mod client;
 mod coalescer;
 mod config;
 mod connection;
+mod coordinators;
 mod dial;
 mod error;
 mod fetch;
@@ -24,6 +25,7 @@ mod topics;
 
 pub use client::KafkaClient;
 pub use config::{ClientConfig, ConfigError};
+pub use coordinators::ByGroup;
 pub use dial::{Dial, Stream};
 pub use error::Error;
 pub use fetch::{AbortedTransaction, Fetched, Subscription};

@@ -5,10 +5,13 @@ use std::collections::BTreeSet;
 use bytes::Buf;
 use quorate_kafka_protocol::{
     ErrorCode,
-    messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest, DescribeGroupsResponseMember, ListGroupsRequest},
+    messages::{
+        ConsumerGroupDescribeGroup, ConsumerGroupDescribeRequest, DescribeGroupsRequest, DescribeGroupsResponseGroup,
+        DescribeGroupsResponseMember, ListGroupsRequest,
+    },
 };
 
-use crate::{Error, connection::Endpoint, error::check, pool::Pool};
+use crate::{ByGroup, Error, connection::Endpoint, error::check, pool::Pool};
 
 /// The members of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,31 +28,51 @@ impl Members {
     }
 }
 
-pub(crate) async fn describe(pool: &Pool, coordinator: Endpoint, group: &str) -> Result<Members, Error> {
-    if let Some(members) = of_classic_group(pool, &coordinator, group).await? {
-        return Ok(members);
+pub(crate) async fn describe(
+    pool: &Pool,
+    coordinator: Endpoint,
+    groups: Vec<String>,
+) -> Result<ByGroup<Members>, Error> {
+    let mut results = ByGroup::new();
+    let left = |results: &ByGroup<Members>| -> Vec<String> {
+        groups.iter().filter(|group| !results.contains_key(*group)).cloned().collect()
+    };
+    let request = DescribeGroupsRequest { groups: groups.clone(), ..Default::default() };
+    for found in pool.send(&coordinator, &request).await?.groups {
+        results.extend(of_classic_group(&found).transpose().map(|members| (found.group_id, members)));
     }
-    if let Some(members) = of_consumer_group(pool, &coordinator, group).await? {
-        return Ok(members);
+    let request = ConsumerGroupDescribeRequest { group_ids: left(&results), ..Default::default() };
+    if !request.group_ids.is_empty() {
+        let described = match pool.send(&coordinator, &request).await {
+            Err(Error::Unsupported { .. }) => Vec::new(),
+            response => response?.groups,
+        };
+        for found in described {
+            results.extend(of_consumer_group(&found).transpose().map(|members| (found.group_id, members)));
+        }
     }
-    let listed = pool.send(&coordinator, &ListGroupsRequest::default()).await?;
-    check(listed.error_code, format_args!("group {group}"))?;
-    let state = listed.groups.iter().find(|found| found.group_id == group).map(|found| found.group_state.as_str());
-    Ok(match state {
-        // A broker that lists no states has only classic groups.
-        None | Some("" | "Empty" | "Dead") => Members::none(),
-        Some(_) => Members { count: 1, topics: None },
-    })
+    let undescribed = left(&results);
+    if !undescribed.is_empty() {
+        let listed = pool.send(&coordinator, &ListGroupsRequest::default()).await?;
+        check(listed.error_code, "the groups")?;
+        for group in undescribed {
+            let found = listed.groups.iter().find(|found| found.group_id == group);
+            let members = match found.map(|found| found.group_state.as_str()) {
+                // A broker that lists no states has only classic groups.
+                None | Some("" | "Empty" | "Dead") => Members::none(),
+                Some(_) => Members { count: 1, topics: None },
+            };
+            results.insert(group, Ok(members));
+        }
+    }
+    Ok(results)
 }
 
-async fn of_classic_group(pool: &Pool, coordinator: &Endpoint, group: &str) -> Result<Option<Members>, Error> {
-    let request = DescribeGroupsRequest { groups: vec![group.into()], ..Default::default() };
-    let found = pool.send(coordinator, &request).await?.groups.pop();
-    let found = found.ok_or_else(|| Error::malformed(&coordinator.address, format_args!("it omits group {group}")))?;
+fn of_classic_group(found: &DescribeGroupsResponseGroup) -> Result<Option<Members>, Error> {
     if found.error_code == ErrorCode::GROUP_ID_NOT_FOUND {
         return Ok(None);
     }
-    check(found.error_code, format_args!("group {group}"))?;
+    check(found.error_code, format_args!("group {}", found.group_id))?;
     if found.members.is_empty() {
         return Ok((found.group_state == "Empty").then(Members::none));
     }
@@ -58,17 +81,14 @@ async fn of_classic_group(pool: &Pool, coordinator: &Endpoint, group: &str) -> R
     Ok(Some(Members { count: found.members.len(), topics: topics.map(|all| all.into_iter().flatten().collect()) }))
 }
 
-async fn of_consumer_group(pool: &Pool, coordinator: &Endpoint, group: &str) -> Result<Option<Members>, Error> {
-    let request = ConsumerGroupDescribeRequest { group_ids: vec![group.into()], ..Default::default() };
-    let found = match pool.send(coordinator, &request).await {
-        Err(Error::Unsupported { .. }) => None,
-        response => response?.groups.pop(),
-    };
+fn of_consumer_group(found: &ConsumerGroupDescribeGroup) -> Result<Option<Members>, Error> {
     // Kafka does not describe a group that reads a topic which the user may not describe.
     let undescribed =
         [ErrorCode::GROUP_ID_NOT_FOUND, ErrorCode::UNSUPPORTED_VERSION, ErrorCode::TOPIC_AUTHORIZATION_FAILED];
-    let Some(found) = found.filter(|found| !undescribed.contains(&found.error_code)) else { return Ok(None) };
-    check(found.error_code, format_args!("group {group}"))?;
+    if undescribed.contains(&found.error_code) {
+        return Ok(None);
+    }
+    check(found.error_code, format_args!("group {}", found.group_id))?;
     let mut topics = BTreeSet::new();
     let mut has_pattern = false;
     for member in &found.members {

@@ -75,18 +75,10 @@ impl Mirror {
     /// Reads the offsets that the selected groups have in these topics.
     pub(crate) async fn read_groups(&self, topics: &BTreeSet<String>) -> Result<SourceGroups, MirrorError> {
         let mut groups = SourceGroups::default();
-        let names = self.source.groups().await?.into_iter().collect::<BTreeSet<_>>();
-        let read = |text: String| async move {
-            let name = Name::parse_group(&text);
-            if name.as_ref().is_ok_and(|name| !self.selection.has_group(name)) {
-                return None;
-            }
-            let offsets = self.source.group_offsets_in(&text, topics).await;
-            Some((text, name, offsets))
-        };
-        let mut results = stream::iter(names).map(read).buffered(REQUESTS_IN_FLIGHT_MAX);
-        while let Some(result) = results.next().await {
-            let Some((group, name, offsets)) = result else { continue };
+        let mut names = self.source.groups().await?;
+        names.retain(|text| Name::parse_group(text).map_or(true, |name| self.selection.has_group(&name)));
+        for (group, offsets) in self.source.group_offsets(names, topics).await {
+            let name = Name::parse_group(&group);
             groups.names.extend(name.iter().cloned());
             if let Ok(StableOffsets { unstable: Some(_), .. }) = offsets {
                 groups.unstable.extend(name.iter().cloned());

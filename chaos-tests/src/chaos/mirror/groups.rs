@@ -84,8 +84,10 @@ impl Groups {
     /// # Errors
     /// If a request fails.
     pub(super) async fn compare(&self, scene: &Scene, target: &Target) -> Result<(), String> {
-        for group in GROUPS {
-            let mut copies = target.kafka.group_offsets(group).await.map_err(text)?;
+        for (group, copies) in target.kafka.group_offsets(GROUPS.map(String::from).into(), &[TOPIC.into()].into()).await
+        {
+            let group = group.as_str();
+            let mut copies = copies.map_err(text)?.offsets;
             let mut originals = scene.kafka.group_offsets(group);
             for offsets in [&mut copies, &mut originals] {
                 offsets.retain(|found| self.local.is_none() || (group, found.partition) != (EARLY, 0));

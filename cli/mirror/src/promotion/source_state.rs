@@ -6,7 +6,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use quorate::{Name, PartitionIndex, TopicName};
 use quorate_kafka_client::Bounds;
 
-use crate::{Mirror, MirrorError, REQUESTS_IN_FLIGHT_MAX, error::listed, groups::SourceGroups};
+use crate::{Mirror, MirrorError, error::listed, groups::SourceGroups};
 
 /// A partition of the source.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,9 +47,15 @@ impl SourceState {
             )));
         }
         let topics: BTreeSet<String> = self.ends.keys().map(|partition| partition.topic.to_string()).collect();
-        let uses = self.groups.names.iter().map(|group| self.is_active(mirror, group, &topics)).collect::<Vec<_>>();
-        let uses: Vec<Option<&Name>> = stream::iter(uses).buffered(REQUESTS_IN_FLIGHT_MAX).try_collect().await?;
-        let active: Vec<&Name> = uses.into_iter().flatten().collect();
+        let names = self.groups.names.iter().map(ToString::to_string).collect();
+        let mut active = Vec::new();
+        for (group, members) in mirror.source.group_members(names).await {
+            let members = members?;
+            let has_offsets = || Name::parse_group(&group).is_ok_and(|name| self.groups.offsets.contains_key(&name));
+            if members.count > 0 && members.topics.map_or_else(has_offsets, |read| !read.is_disjoint(&topics)) {
+                active.push(group);
+            }
+        }
         if !active.is_empty() {
             return Err(MirrorError::NotReady(format!(
                 "these groups have members in the source: {}; stop them, or leave the groups out with --groups",
@@ -57,19 +63,6 @@ impl SourceState {
             )));
         }
         self.groups.check_complete().map_err(MirrorError::NotReady)
-    }
-
-    /// Returns the group if it may be reading one of the topics.
-    async fn is_active<'a>(
-        &self,
-        mirror: &Mirror,
-        group: &'a Name,
-        topics: &BTreeSet<String>,
-    ) -> Result<Option<&'a Name>, MirrorError> {
-        let members = mirror.source.group_members(group.as_str()).await?;
-        let reads =
-            members.topics.map_or_else(|| self.groups.offsets.contains_key(group), |read| !read.is_disjoint(topics));
-        Ok((members.count > 0 && reads).then_some(group))
     }
 
     /// Checks that this state equals an earlier one.

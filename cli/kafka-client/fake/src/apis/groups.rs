@@ -33,15 +33,21 @@ pub(crate) fn list_groups(cluster: &Cluster, broker: usize) -> ListGroupsRespons
     ListGroupsResponse { groups: groups.collect(), ..Default::default() }
 }
 
-pub(crate) fn offset_fetch(cluster: &Cluster, broker: usize, mut request: OffsetFetchRequest) -> OffsetFetchResponse {
-    let group_id = request.groups.pop().map_or(request.group_id, |group| group.group_id);
+pub(crate) fn offset_fetch(cluster: &Cluster, broker: usize, request: OffsetFetchRequest) -> OffsetFetchResponse {
+    let of = |group_id| offsets_of(cluster, broker, group_id, request.require_stable);
+    let OffsetFetchResponseGroup { topics, error_code, .. } = of(request.group_id);
+    let groups = request.groups.into_iter().map(|group| of(group.group_id)).collect();
+    OffsetFetchResponse { throttle_time_ms: 0, topics, error_code, groups }
+}
+
+fn offsets_of(cluster: &Cluster, broker: usize, group_id: String, require_stable: bool) -> OffsetFetchResponseGroup {
     let group = find(cluster, broker, &group_id);
     let mut topics: Vec<OffsetFetchResponseTopic> = Vec::new();
     if let Ok(Some(group)) = group {
         for offset in group.offsets.values().filter(|offset| !cluster.denied.contains(&offset.topic)) {
             let is_pending =
                 group.pending.iter().any(|of| of.topic == offset.topic && of.partition == offset.partition);
-            let is_unstable = request.require_stable && is_pending;
+            let is_unstable = require_stable && is_pending;
             let partition = OffsetFetchResponsePartition {
                 partition_index: offset.partition as i32,
                 committed_offset: if is_unstable { -1 } else { offset.offset as i64 },
@@ -56,9 +62,7 @@ pub(crate) fn offset_fetch(cluster: &Cluster, broker: usize, mut request: Offset
             }
         }
     }
-    let error_code = group.err().unwrap_or_default();
-    let groups = vec![OffsetFetchResponseGroup { group_id, topics: topics.clone(), error_code }];
-    OffsetFetchResponse { throttle_time_ms: 0, topics, error_code, groups }
+    OffsetFetchResponseGroup { group_id, topics, error_code: group.err().unwrap_or_default() }
 }
 
 pub(crate) fn describe_groups(
