@@ -1,5 +1,7 @@
 //! The errors of a whole command. Those of single partitions are in `partition/interruption.rs`.
 
+use crate::StrandedRange;
+
 /// The reason why a copier could not start, or a promotion has failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -19,6 +21,18 @@ pub enum MirrorError {
     /// The topics are promoted, but the source may have records or offsets that they lack.
     #[error("the topics are promoted, but {0}")]
     Incomplete(String),
+    /// The source has records that writable topics have never received.
+    #[error(
+        "{situation} these offsets of the source were not copied: {}; if the topic was promoted, stop the producers of \
+         the source, and produce those records here again",
+        listed(ranges)
+    )]
+    Stranded {
+        /// The beginning of the message, which says whether anything was promoted.
+        situation: &'static str,
+        /// Their offsets. The message has only the first few ranges.
+        ranges: Vec<StrandedRange>,
+    },
 }
 
 /// Joins the first few items, and counts the others.

@@ -24,7 +24,7 @@ mod time;
 pub use copier::{Event, Summary};
 pub use error::MirrorError;
 pub use preview::{Preview, TopicPreview};
-pub use promotion::{Forced, ForcedPartition, Promoted, force_promotion};
+pub use promotion::{Forced, ForcedPartition, Promoted, StrandedRange, force_promotion};
 pub use selection::Selection;
 
 use quorate::{Client, TopicOptionChanges, limits};

@@ -143,6 +143,10 @@ async fn a_forced_promotion_needs_no_source_and_a_later_one_names_the_stranded_o
     setup.kafka.partition("newer", 0).append(&records(0..2));
     let error = setup.mirror_of(&["*/*"]).promote(QUIET_TIME, |_| {}).await.unwrap_err().to_string();
     assert!(error.contains("0 to 1 in partition 0 of newer, 10 to 12 in"), "{error}");
+    setup.kafka.create_topic("wide", 30);
+    (0..30).for_each(|index| _ = setup.kafka.partition("wide", index).append(&records(0..1)));
+    let error = setup.mirror_of(&["*/*"]).promote(QUIET_TIME, |_| {}).await.unwrap_err();
+    assert!(matches!(&error, MirrorError::Stranded { ranges, .. } if ranges.len() == 32), "{error}");
     assert!(force_promotion(&setup.client, &setup.mirror_of(&["none*"]).selection).await.is_err());
     setup.source().truncate(0, true);
     setup.source().append(&records(100..105));

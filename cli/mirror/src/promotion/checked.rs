@@ -62,8 +62,8 @@ impl Mirror {
     /// those of the source.
     ///
     /// # Errors
-    /// [`MirrorError::NotReady`] if a check fails, and [`MirrorError::Incomplete`] if the source has changed after all.
-    /// After any other error, a repetition tells whether the topics were promoted.
+    /// [`MirrorError::NotReady`] if a check fails, and [`MirrorError::Stranded`] or [`MirrorError::Incomplete`] if the
+    /// source has more than writable topics. After any other error, a repetition tells whether the topics were promoted.
     pub async fn promote(&self, quiet_time: Duration, waiting: impl FnOnce(&[Name])) -> Result<Promoted, MirrorError> {
         let candidates = self.candidates().await?;
         let mut missing = candidates.writable.iter().filter(|(_, topic)| topic.partitions == 0);
@@ -77,11 +77,13 @@ impl Mirror {
         };
         let mut promoted =
             Promoted { promoted_earlier: candidates.writable.keys().cloned().collect(), ..Promoted::default() };
-        if let Some(stranded) = self.stranded(&candidates.writable).await? {
-            return Err(match candidates.mirrors.is_empty() {
-                true => MirrorError::NoTopics(format!("no selected topic is a mirror, and {stranded}")),
-                false => MirrorError::NotReady(format!("select only mirrors: for other topics, {stranded}")),
-            });
+        let ranges = self.stranded(&candidates.writable).await?;
+        if !ranges.is_empty() {
+            let situation = match candidates.mirrors.is_empty() {
+                true => "no selected topic is a mirror, and",
+                false => "nothing was promoted: select only mirrors: for other topics,",
+            };
+            return Err(MirrorError::Stranded { situation, ranges });
         }
         if candidates.mirrors.is_empty() {
             return missing.map_or(Ok(promoted), Err);
@@ -245,7 +247,10 @@ impl Mirror {
                 Writable { id: mirror.id, partitions: source.partitions, source_partitions: source.partitions },
             )
         };
-        let stranded = self.stranded(&candidates.mirrors.iter().map(writable).collect()).await.map_err(unknown)?;
-        Err(MirrorError::Incomplete(stranded.unwrap_or(change)))
+        let ranges = self.stranded(&candidates.mirrors.iter().map(writable).collect()).await.map_err(unknown)?;
+        Err(match ranges.is_empty() {
+            true => MirrorError::Incomplete(change),
+            false => MirrorError::Stranded { situation: "the topics are promoted, but", ranges },
+        })
     }
 }

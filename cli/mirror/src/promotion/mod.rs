@@ -8,3 +8,4 @@ mod stranded;
 
 pub use checked::Promoted;
 pub use forced::{Forced, ForcedPartition, force_promotion};
+pub use stranded::StrandedRange;

@@ -1,12 +1,34 @@
 //! Finds the records that the source has, but a writable topic has never received.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt, ops::Range};
 
 use futures::{StreamExt, TryStreamExt, stream};
-use quorate::{PartitionId, TopicId, TopicName, mirror::MirrorPosition};
+use quorate::{PartitionId, PartitionIndex, TopicId, TopicName, mirror::MirrorPosition};
 
 use super::source_state::{PARTITIONS_IN_FLIGHT_MAX, SourcePartition};
-use crate::{Mirror, MirrorError, error::listed, partition::shortened_to};
+use crate::{Mirror, MirrorError, partition::shortened_to};
+
+/// The offsets at which a partition of the source may have records that were not copied.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StrandedRange {
+    /// The topic.
+    pub topic: TopicName,
+    /// The partition.
+    pub partition: PartitionIndex,
+    /// The offsets. There is at least one.
+    pub offsets: Range<u64>,
+    /// True if the source has lost or replaced copied records, so that the range may include some that were copied.
+    pub has_diverged: bool,
+}
+
+impl fmt::Display for StrandedRange {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { topic, partition, offsets, has_diverged } = self;
+        let doubt = if *has_diverged { " (whose log has changed since it was copied)" } else { "" };
+        write!(formatter, "{} to {} in partition {partition} of {topic}{doubt}", offsets.start, offsets.end - 1)
+    }
+}
 
 /// A topic that is not a mirror.
 #[derive(Clone, Copy)]
@@ -17,25 +39,26 @@ pub(super) struct Writable {
 }
 
 impl Mirror {
-    /// Describes the offsets at which the source may have records that were not copied into these topics, if any.
-    pub(super) async fn stranded(&self, topics: &BTreeMap<TopicName, Writable>) -> Result<Option<String>, MirrorError> {
+    /// Returns the offsets that were not copied into these topics.
+    pub(super) async fn stranded(
+        &self,
+        topics: &BTreeMap<TopicName, Writable>,
+    ) -> Result<Vec<StrandedRange>, MirrorError> {
         let mut lookups = Vec::new();
         for (name, topic) in topics {
             let partitions = (0..topic.source_partitions).map(|index| SourcePartition { topic: name.clone(), index });
             lookups.extend(partitions.map(|partition| self.stranded_in(partition, *topic)));
         }
-        let found: Vec<Option<String>> = stream::iter(lookups).buffered(PARTITIONS_IN_FLIGHT_MAX).try_collect().await?;
-        let stranded: Vec<String> = found.into_iter().flatten().collect();
-        Ok((!stranded.is_empty()).then(|| {
-            format!(
-                "these offsets of the source were not copied: {}; if the topic was promoted, stop the producers of \
-                 the source, and produce those records here again",
-                listed(stranded)
-            )
-        }))
+        let found: Vec<Option<StrandedRange>> =
+            stream::iter(lookups).buffered(PARTITIONS_IN_FLIGHT_MAX).try_collect().await?;
+        Ok(found.into_iter().flatten().collect())
     }
 
-    async fn stranded_in(&self, partition: SourcePartition, topic: Writable) -> Result<Option<String>, MirrorError> {
+    async fn stranded_in(
+        &self,
+        partition: SourcePartition,
+        topic: Writable,
+    ) -> Result<Option<StrandedRange>, MirrorError> {
         let position = match partition.index < topic.partitions {
             true => self.mirrors().position(PartitionId { topic: topic.id, index: partition.index }).await?,
             false => MirrorPosition { source_epoch: -1, ..MirrorPosition::default() },
@@ -49,9 +72,9 @@ impl Mirror {
             None if is_another_log => 0,
             None => copied_to,
         };
-        let first = same_to.max(bounds.log_start);
-        let doubt = if same_to < copied_to { " (whose log has changed since it was copied)" } else { "" };
-        Ok((first < bounds.high_watermark)
-            .then(|| format!("{first} to {} in {partition}{doubt}", bounds.high_watermark - 1)))
+        let offsets = same_to.max(bounds.log_start)..bounds.high_watermark;
+        let has_diverged = same_to < copied_to;
+        let range = StrandedRange { topic: partition.topic, partition: partition.index, offsets, has_diverged };
+        Ok((!range.offsets.is_empty()).then_some(range))
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use quorate_cluster_config::visible;
-use quorate_mirror::{Forced, force_promotion};
+use quorate_mirror::{Forced, MirrorError, StrandedRange, force_promotion};
 use serde::Serialize;
 
 use super::{SourceArgs, delay_text, names};
@@ -22,7 +22,7 @@ offsets are copied. It then checks the source once more. It is safe to repeat.
 
 With --force, the command does not contact the source, and says what may be missing. A transaction that spans several \
 partitions may then be incomplete. If the source returns, run the command without --force to list the offsets that \
-were not copied.
+were not copied; it fails if there are any.
 
 A promotion cannot be undone. Afterward, restart the applications with the addresses of this cluster.
 
@@ -70,6 +70,21 @@ struct ForcedPartitionView {
     problem: Option<String>,
 }
 
+#[derive(Serialize)]
+struct StrandedView {
+    not_copied: Vec<StrandedRangeView>,
+}
+
+#[derive(Serialize)]
+struct StrandedRangeView {
+    topic: String,
+    partition: u32,
+    first_offset: u64,
+    last_offset: u64,
+    /// True if the source has lost or replaced copied records.
+    has_diverged: bool,
+}
+
 pub(super) async fn run(context: &Context, args: PromoteArgs) -> Result<(), Failure> {
     if args.force {
         let forced = force_promotion(&context.connect().await?, &args.source.selection()).await?;
@@ -87,7 +102,12 @@ pub(super) async fn run(context: &Context, args: PromoteArgs) -> Result<(), Fail
         }
         note(&format!("checking that the source does not change for {quiet_time}"));
     };
-    let promoted = mirror.promote(args.quiet_time, waiting).await?;
+    let promoted = mirror.promote(args.quiet_time, waiting).await;
+    if let Err(MirrorError::Stranded { ranges, .. }) = &promoted {
+        // The failure and its exit code matter more than a failure to print.
+        drop(context.show(&StrandedView::new(ranges)));
+    }
+    let promoted = promoted?;
     context.show(&PromotedView {
         topics: names(&promoted.topics),
         promoted_earlier: names(&promoted.promoted_earlier),
@@ -123,6 +143,35 @@ impl View for PromotedView {
             .map(|(label, names)| format!("{label}: {}", visible(&names.join(", "), "")))
             .collect::<Vec<_>>()
             .join("\n")
+    }
+}
+
+impl StrandedView {
+    fn new(ranges: &[StrandedRange]) -> Self {
+        let view = |range: &StrandedRange| StrandedRangeView {
+            topic: range.topic.to_string(),
+            partition: range.partition,
+            first_offset: range.offsets.start,
+            last_offset: range.offsets.end - 1,
+            has_diverged: range.has_diverged,
+        };
+        Self { not_copied: ranges.iter().map(view).collect() }
+    }
+}
+
+impl View for StrandedView {
+    fn text(&self) -> String {
+        let mut columns = Columns::new(&["TOPIC", "PARTITION", "NOT COPIED FROM", "TO", "DIVERGED"]).right(&[1, 2, 3]);
+        for range in &self.not_copied {
+            columns.row([
+                range.topic.clone(),
+                range.partition.to_string(),
+                range.first_offset.to_string(),
+                range.last_offset.to_string(),
+                if range.has_diverged { "yes" } else { "no" }.to_owned(),
+            ]);
+        }
+        columns.text()
     }
 }
 

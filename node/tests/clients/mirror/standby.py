@@ -1,6 +1,8 @@
 """A standby follows another Quorate cluster, and is promoted with the guide's commands after that cluster is killed."""
 
 import itertools
+import json
+import re
 import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -88,7 +90,11 @@ def test(folder, cluster, kept, work):
         for node in (1, 2, 3):
             primary.restart(node)
         primary.until_healthy()
-        stranded = f"were not copied: {len(copied)} to {topics.count(primary, 'load') - 1} in partition 0 of load;"
+        last = topics.count(primary, "load") - 1
         printed = guide.run(f"! {list_stranded} 2>&1")
-        judge.expect(stranded in printed, f'instead of "{stranded}", the command says: {printed}')
+        for stranded in (rf"load +0 +{len(copied)} +{last} +no", f"were not copied: {len(copied)} to {last} in partition 0 of load;"):
+            judge.expect(bool(re.search(stranded, printed)), f'instead of "{stranded}", the command says: {printed}')
+        listed = json.loads(guide.run(f"! {list_stranded} --output json"))["not_copied"]
+        expected = {"topic": "load", "partition": 0, "first_offset": len(copied), "last_offset": last, "has_diverged": False}
+        judge.expect(listed == [expected], f"instead of {expected}, the JSON output has {listed}")
     return f"the standby has the first {len(copied)} of {acknowledged} acknowledged records, and the others are listed"
