@@ -8,7 +8,11 @@ use std::{
     ops::Range,
 };
 
-use futures::{StreamExt, future::try_join_all, stream};
+use futures::{
+    StreamExt,
+    future::{join3, try_join_all},
+    stream,
+};
 use quorate::{Client, PartitionId, PartitionIndex, TopicInfo, mirror::Mirrors};
 
 use crate::transactions::may_have_transactions;
@@ -60,11 +64,17 @@ pub async fn newest_records<E, F: Future<Output = Result<(Stamps, u64), E>>>(
         let read = move |partition, offsets| async move { Ok(times(&tail(partition, offsets, count).await?)) };
         newest_offsets(retained.clone(), count, compared_max, read)
     };
-    let mut has_gaps = !is_all && may_be_compacted(client, topic, &retained, count).await;
+    if is_all {
+        return without_gaps().await;
+    }
+    let (mut has_gaps, has_transactions, is_mirrored) = join3(
+        may_be_compacted(client, topic, &retained, count),
+        may_have_transactions(client),
+        may_be_mirrored(client, topic, &retained, count),
+    )
+    .await;
     // Only a read shows the gaps that transactions have left, here or in the source of a mirror.
-    if is_all
-        || !(has_gaps || may_have_transactions(client).await || may_be_mirrored(client, topic, &retained, count).await)
-    {
+    if !(has_gaps || has_transactions || is_mirrored) {
         return without_gaps().await;
     }
     let mut tails = BTreeMap::new();
