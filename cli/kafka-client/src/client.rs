@@ -9,7 +9,8 @@ use std::{
 use quorate_cluster_config::Address;
 
 use crate::{
-    Bounds, ByGroup, ClientConfig, Cluster, Config, Dial, Error, Leader, Members, StableOffsets, Subscription, Topic,
+    Bounds, ByGroup, ClientConfig, Cluster, Config, Dial, Error, GroupType, Leader, Members, StableOffsets,
+    Subscription, Topic,
     brokers::Brokers,
     coalescer::{Coalescer, Partition},
     connection::{Connector, Endpoint},
@@ -112,8 +113,8 @@ impl KafkaClient {
         self.0.fetchers.subscribe(leader, offset, crate::fetch::PROBE_BYTES_MAX)
     }
 
-    /// Returns the sorted names of the visible groups. Fails if a broker does not respond.
-    pub async fn groups(&self) -> Result<Vec<String>, Error> {
+    /// Returns the visible groups. Fails if a broker does not respond.
+    pub async fn groups(&self) -> Result<BTreeMap<String, GroupType>, Error> {
         self.0.groups.list().await
     }
 

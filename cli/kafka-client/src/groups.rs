@@ -1,6 +1,9 @@
 //! Consumer groups: their list and their offsets.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use futures::{StreamExt, TryStreamExt, future::try_join_all, stream};
 use quorate_kafka_protocol::{
@@ -14,6 +17,15 @@ use crate::{
 
 /// The number of requests that replace one with several groups, and are in flight at once.
 const SINGLE_REQUESTS_IN_FLIGHT_MAX: usize = 4;
+
+/// The kinds of groups, as far as they matter to a reader of their offsets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GroupType {
+    /// A group that acknowledges single records, and has no committed offsets.
+    Share,
+    /// Any other group.
+    Other,
+}
 
 /// A committed offset of a group.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,22 +59,27 @@ impl Groups {
         Self { coordinators: Coordinators::new(brokers.clone()), brokers }
     }
 
-    pub(crate) async fn list(&self) -> Result<Vec<String>, Error> {
+    pub(crate) async fn list(&self) -> Result<BTreeMap<String, GroupType>, Error> {
         let brokers = self.brokers.metadata(Some(Vec::new())).await?.brokers();
         if brokers.is_empty() {
             return Err(Error::rejected("the groups", ErrorCode::BROKER_NOT_AVAILABLE));
         }
         let lists = try_join_all(brokers.into_values().map(|broker| self.list_at(broker))).await?;
-        Ok(Vec::from_iter(BTreeSet::from_iter(lists.into_iter().flatten())))
+        Ok(lists.into_iter().flatten().collect())
     }
 
-    async fn list_at(&self, broker: Result<Endpoint, Error>) -> Result<Vec<String>, Error> {
+    async fn list_at(&self, broker: Result<Endpoint, Error>) -> Result<Vec<(String, GroupType)>, Error> {
         let broker = broker?;
         let response = self.brokers.pool.send(&broker, &ListGroupsRequest::default()).await?;
         check(response.error_code, "the groups")?;
-        let groups = response.groups.into_iter().map(|group| group.group_id);
-        // A broker lists the groups that it coordinates.
-        Ok(groups.inspect(|group| self.coordinators.remember(group, &broker)).collect())
+        let mut groups = Vec::new();
+        for group in response.groups {
+            // A broker lists the groups that it coordinates.
+            self.coordinators.remember(&group.group_id, &broker);
+            let is_share = group.protocol_type.eq_ignore_ascii_case("share");
+            groups.push((group.group_id, if is_share { GroupType::Share } else { GroupType::Other }));
+        }
+        Ok(groups)
     }
 
     pub(crate) async fn offsets(&self, groups: Vec<String>, topics: &BTreeSet<String>) -> ByGroup<StableOffsets> {

@@ -29,7 +29,7 @@ pub use coordinators::ByGroup;
 pub use dial::{Dial, Stream};
 pub use error::Error;
 pub use fetch::{AbortedTransaction, Fetched, Subscription};
-pub use groups::{GroupOffset, StableOffsets};
+pub use groups::{GroupOffset, GroupType, StableOffsets};
 pub use members::Members;
 pub use offsets::Bounds;
 pub use topics::{Cluster, Config, Leader, Topic};

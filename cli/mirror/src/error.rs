@@ -2,6 +2,10 @@
 
 use crate::StrandedRange;
 
+/// The message for patterns that select nothing.
+pub const NO_MATCH: &str = "no topic of the source matches; give names or prefixes such as 'price*', not regular \
+     expressions, and check that the source lets you describe the topics";
+
 /// The reason why a copier could not start, or a promotion has failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]

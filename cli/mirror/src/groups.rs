@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, stream};
 use quorate::{
-    CommittedOffset, Name, PartitionId, TopicId, limits,
+    CommittedOffset, Name, NamePattern, PartitionId, TopicId, limits,
     mirror::{CopyOutcome, OffsetCopy},
 };
-use quorate_kafka_client::{GroupOffset, StableOffsets};
+use quorate_kafka_client::{GroupOffset, GroupType, StableOffsets};
 
-use crate::{Mirror, MirrorError, REQUESTS_IN_FLIGHT_MAX, identity::SourceId};
+use crate::{Mirror, MirrorError, REQUESTS_IN_FLIGHT_MAX, error::listed, identity::SourceId};
 
 /// The selected groups of the source.
 #[derive(Debug, Default)]
@@ -23,10 +23,34 @@ pub(crate) struct SourceGroups {
     pub(crate) offsets: BTreeMap<Name, Vec<GroupOffset>>,
     /// The groups that have further offsets in open transactions.
     pub(crate) unstable: Vec<Name>,
+    /// The share groups among them. The topics that they read are unknown.
+    pub(crate) share_groups: Vec<Name>,
+    /// The patterns that match no group of the source.
+    unmatched: Vec<NamePattern>,
     pub(crate) failures: Vec<GroupFailure>,
 }
 
 impl SourceGroups {
+    /// Checks that each pattern selects a group. A mistyped one would turn off the checks of a promotion.
+    pub(crate) fn check_patterns(&self) -> Result<(), String> {
+        if self.unmatched.is_empty() {
+            return Ok(());
+        }
+        Err(format!(
+            "no group of the source matches {}; repeat --groups for each name, and check that the source lets you \
+             describe the groups",
+            listed(self.unmatched.iter().map(|pattern| format!("`{pattern}`")))
+        ))
+    }
+
+    /// Returns what a user should know about groups that cannot be copied, apart from failures.
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+        let share_groups = (!self.share_groups.is_empty()).then(|| {
+            format!("these share groups are not copied, because Quorate has none: {}", listed(&self.share_groups))
+        });
+        self.check_patterns().err().into_iter().chain(share_groups)
+    }
+
     /// Checks that all offsets were read.
     pub(crate) fn check_complete(&self) -> Result<(), String> {
         if let Some(group) = self.unstable.first() {
@@ -75,8 +99,20 @@ impl Mirror {
     /// Reads the offsets that the selected groups have in these topics.
     pub(crate) async fn read_groups(&self, topics: &BTreeSet<String>) -> Result<SourceGroups, MirrorError> {
         let mut groups = SourceGroups::default();
-        let mut names = self.source.groups().await?;
-        names.retain(|text| Name::parse_group(text).map_or(true, |name| self.selection.has_group(&name)));
+        let mut names = Vec::new();
+        let mut valid_names = Vec::new();
+        for (text, group_type) in self.source.groups().await? {
+            let name = Name::parse_group(&text).ok();
+            valid_names.extend(name.clone());
+            match name {
+                Some(name) if !self.selection.has_group(&name) => {}
+                Some(name) if group_type == GroupType::Share => groups.share_groups.push(name),
+                None if !self.selection.has_invalid_groups() => {}
+                _ => names.push(text),
+            }
+        }
+        groups.names.clone_from(&groups.share_groups);
+        groups.unmatched = self.selection.unmatched(&valid_names);
         for (group, offsets) in self.source.group_offsets(names, topics).await {
             let name = Name::parse_group(&group);
             groups.names.extend(name.iter().cloned());
@@ -90,8 +126,7 @@ impl Mirror {
                     continue;
                 }
                 (_, Err(error)) => (error.to_string(), error.is_retryable()),
-                (Err(_), _) if self.selection.has_group_patterns() => continue,
-                (Err(error), _) => (format!("{error}; leave it out with --groups"), false),
+                (Err(error), _) => (format!("{error}; select the others with --groups"), false),
             };
             groups.failures.push(GroupFailure { group, reason, is_transient });
         }

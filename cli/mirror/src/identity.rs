@@ -21,7 +21,10 @@ impl SourceId {
 
     /// Returns the source of a mirror. One that was not set by a copier matches no cluster.
     pub(crate) fn of(options: &TopicOptions) -> Self {
-        let text = options.get(MIRROR_SOURCE).unwrap_or_default();
+        Self::parse(options.get(MIRROR_SOURCE).unwrap_or_default())
+    }
+
+    pub(crate) fn parse(text: &str) -> Self {
         let parsed =
             text.rsplit_once('/').and_then(|(cluster, topic)| Some((cluster, u128::from_str_radix(topic, 16).ok()?)));
         parsed.map_or_else(|| Self::new(text, u128::MAX), |(cluster, topic)| Self::new(cluster, topic))
@@ -35,7 +38,7 @@ impl SourceId {
         }
         Err(format!(
             "the topic was copied from cluster {}, but the source is cluster {found}; correct --from, or delete the \
-             mirror to copy it again",
+             topic here to copy it again",
             self.cluster
         ))
     }

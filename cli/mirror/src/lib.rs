@@ -22,9 +22,9 @@ mod survey;
 mod time;
 
 pub use copier::{Event, Summary};
-pub use error::MirrorError;
+pub use error::{MirrorError, NO_MATCH};
 pub use preview::{Preview, TopicPreview};
-pub use promotion::{Forced, ForcedPartition, Promoted, StrandedRange, force_promotion};
+pub use promotion::{Forced, ForcedPartition, Promoted, StrandedRange, UncopiedGroups, force_promotion};
 pub use selection::Selection;
 
 use quorate::{Client, TopicOptionChanges, limits};

@@ -1,6 +1,9 @@
 //! The dry run: what a copier would do, and what stands in its way. It changes neither cluster.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate::{ArchiveRequest, Grant, Name, NamePattern, TopicName, TopicOptions};
@@ -47,7 +50,10 @@ impl SourceTopic {
     pub(crate) fn warnings(&self, name: &TopicName) -> Vec<String> {
         let omitted = &self.configs.omitted;
         let omitted = (!omitted.is_empty()).then(|| {
-            format!("topic {name}: these configs are not copied, because they do not apply here: {}", listed(omitted))
+            format!(
+                "topic {name}: these configs are not copied, because Quorate lacks them or rejects their values: {}",
+                listed(omitted)
+            )
         });
         let is_short = |time: &Duration| *time < SHORT_TOMBSTONE_RETENTION;
         let tombstones = self.configs.tombstone_retention().filter(is_short).map(|time| {
@@ -96,6 +102,19 @@ impl Mirror {
         }
         let names: BTreeSet<String> = surveyed.iter().map(|topic| topic.name.to_string()).collect();
         let groups = self.read_groups(&names).await?;
+        preview.warnings.extend(groups.warnings());
+        let mirror_of = |topic: &Surveyed| match &topic.target {
+            TargetTopic::Mirror(mirror) => Some((mirror.id, topic.name.to_string())),
+            _ => None,
+        };
+        let mirrors: BTreeMap<_, _> = surveyed.iter().filter_map(mirror_of).collect();
+        // A missing permission is reported below.
+        if !mirrors.is_empty()
+            && groups.check_complete().is_ok()
+            && let Ok(uncopied) = self.uncopied_groups(&mirrors, &groups).await
+        {
+            preview.warnings.extend(uncopied.check_originals().err());
+        }
         preview.groups = groups.offsets.into_keys().collect();
         for group in &preview.groups {
             let lacking = lacks(format!("manage group:{}", NamePattern::Exactly(group.clone())));

@@ -7,13 +7,20 @@ use quorate::{Name, NamePattern, TopicName, TopicPattern};
 pub struct Selection {
     topics: Vec<TopicPattern>,
     groups: Vec<NamePattern>,
+    excluded_groups: Vec<NamePattern>,
 }
 
 impl Selection {
     /// Selects the topics and the groups that match any pattern. Without patterns for groups, it selects all of them.
     #[must_use]
     pub fn new(topics: Vec<TopicPattern>, groups: Vec<NamePattern>) -> Self {
-        Self { topics, groups }
+        Self { topics, groups, excluded_groups: Vec::new() }
+    }
+
+    /// Leaves out the groups that match any of these patterns.
+    #[must_use]
+    pub fn without_groups(self, excluded_groups: Vec<NamePattern>) -> Self {
+        Self { excluded_groups, ..self }
     }
 
     /// Returns true if the topic is selected. A name that begins with two underscores, like those of Kafka's internal
@@ -41,12 +48,20 @@ impl Selection {
         })
     }
 
-    pub(crate) fn has_group_patterns(&self) -> bool {
-        !self.groups.is_empty()
+    /// Returns the patterns for groups that match none of these.
+    pub(crate) fn unmatched(&self, groups: &[Name]) -> Vec<NamePattern> {
+        let is_unmatched = |pattern: &&NamePattern| !groups.iter().any(|group| pattern.holds(group));
+        self.groups.iter().filter(|pattern| **pattern != NamePattern::Any).filter(is_unmatched).cloned().collect()
+    }
+
+    /// Returns true if a group whose name no pattern can express is selected.
+    pub(crate) fn has_invalid_groups(&self) -> bool {
+        self.groups.is_empty() && !self.excluded_groups.contains(&NamePattern::Any)
     }
 
     pub(crate) fn has_group(&self, name: &Name) -> bool {
-        self.groups.is_empty() || self.groups.iter().any(|pattern| pattern.holds(name))
+        let matches = |patterns: &[NamePattern]| patterns.iter().any(|pattern| pattern.holds(name));
+        (self.groups.is_empty() || matches(&self.groups)) && !matches(&self.excluded_groups)
     }
 }
 

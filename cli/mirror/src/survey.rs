@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate::{
-    ErrorCode, PartitionId, TopicAlteration, TopicConfig, TopicInfo, TopicName, TopicOptionChanges, TopicOptions,
-    limits,
+    ErrorCode, PartitionId, TopicAlteration, TopicConfig, TopicId, TopicInfo, TopicName, TopicOptionChanges,
+    TopicOptions, limits,
     mirror::{MirrorInfo, Mirrors},
     topic_options::MIRROR_SOURCE,
 };
 
-use crate::{Mirror, MirrorError, REQUESTS_IN_FLIGHT_MAX, configs::SourceConfigs, identity::SourceId};
+use crate::{Mirror, MirrorError, REQUESTS_IN_FLIGHT_MAX, configs::SourceConfigs, identity::SourceId, time::now_ms};
 
 /// A topic in the source.
 #[derive(Clone, Debug)]
@@ -18,6 +18,8 @@ pub(crate) struct SourceTopic {
     pub(crate) id: SourceId,
     pub(crate) partitions: u32,
     pub(crate) configs: SourceConfigs,
+    /// The time at which the configs had been read.
+    pub(crate) read_at_ms: i64,
 }
 
 /// What the target has under the name of a topic.
@@ -25,9 +27,9 @@ pub(crate) struct SourceTopic {
 pub(crate) enum TargetTopic {
     Missing,
     Mirror(MirrorInfo),
-    /// A topic that has mirrored entries, and is writable.
+    /// A topic that was a mirror, and is writable.
     Promoted(TopicInfo),
-    /// Any other topic, or one that was empty when it was promoted.
+    /// Any other topic.
     Ordinary(TopicInfo),
 }
 
@@ -56,7 +58,7 @@ impl Surveyed {
 }
 
 /// The reason why an ordinary topic cannot become a mirror.
-pub(crate) const NOT_A_MIRROR: &str = "it exists in this cluster and is not a mirror, possibly after a promotion; only a \
+pub(crate) const NOT_A_MIRROR: &str = "it exists in this cluster and is not a mirror; only a \
      topic that does not exist here can be copied";
 
 impl Mirror {
@@ -89,6 +91,7 @@ impl Mirror {
                     id,
                     partitions: topic.partitions,
                     configs: SourceConfigs::new(&configs),
+                    read_at_ms: now_ms(),
                 }))
             });
             let mirror = mirrors.remove(&name);
@@ -165,6 +168,10 @@ impl Mirror {
                 options,
             }));
         }
+        if let Ok(Some(_)) = self.former_source(topic.id).await {
+            return Ok(TargetTopic::Promoted(topic));
+        }
+        // A restored topic has no progress.
         for index in 0..topic.config.partitions {
             match self.mirrors().position(PartitionId { topic: topic.id, index }).await {
                 Ok(position) if position.mirrored_end_offset > 0 => return Ok(TargetTopic::Promoted(topic)),
@@ -174,6 +181,12 @@ impl Mirror {
             }
         }
         Ok(TargetTopic::Ordinary(topic))
+    }
+
+    /// Returns the source of a topic that was a mirror, if it is known.
+    pub(crate) async fn former_source(&self, topic: TopicId) -> Result<Option<SourceId>, quorate::Error> {
+        let stored = self.mirrors().progress(topic, Vec::new()).await?.partitions;
+        Ok(stored.first().and_then(|first| first.source.as_deref()).map(SourceId::parse))
     }
 
     /// Returns the settings of a new mirror, or the reason why there can be none.

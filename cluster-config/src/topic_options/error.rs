@@ -74,7 +74,10 @@ pub enum TopicOptionError {
     #[error("{0} cannot be set, because the topic is not a mirror; `quorate mirror run TOPIC` creates mirrors")]
     NotMirrored(&'static str),
     /// The source of a mirror is changed.
-    #[error("mirror.source cannot be changed; to make the topic writable, run `quorate mirror promote TOPIC`")]
+    #[error(
+        "mirror.source cannot be changed; to make the topic writable, run `quorate mirror promote --from HOST:PORT \
+         TOPIC`"
+    )]
     MirrorSource,
 }
 

@@ -44,7 +44,10 @@ impl TopicOptions {
         if !self.is_mirror() {
             return Ok(());
         }
-        Err(format!("topic {topic} is a read-only mirror; to {action}, first run `quorate mirror promote {topic}`"))
+        Err(format!(
+            "topic {topic} is a read-only mirror; to {action}, first run `quorate mirror promote --from HOST:PORT \
+             {topic}`"
+        ))
     }
 
     /// Returns the changes that take effect on an existing topic with these options. In a mirror, what a user sets

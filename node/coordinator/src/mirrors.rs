@@ -92,8 +92,8 @@ impl CoordinatorState {
 
     /// Stores a copier's report about a partition.
     pub fn report_mirror(&mut self, partition: PartitionId, mut report: MirrorProgress, now_ms: i64) {
-        if let Some(problem) = &mut report.problem {
-            problem.message.truncate(problem.message.floor_char_boundary(PROBLEM_BYTES_MAX));
+        for text in report.problem.iter_mut().map(|problem| &mut problem.message).chain(&mut report.source) {
+            text.truncate(text.floor_char_boundary(PROBLEM_BYTES_MAX));
         }
         let progress = self.mirrors.progress.entry(partition.topic).or_default().entry(partition.index).or_default();
         let before = progress.clone();

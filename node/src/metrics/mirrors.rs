@@ -75,7 +75,7 @@ mod tests {
             source_end_offset: 7,
             advanced_at_ms: Some(9_000),
             complete_as_of_ms: Some(complete_as_of_ms),
-            problem: None,
+            ..MirrorProgress::default()
         }
     }
 

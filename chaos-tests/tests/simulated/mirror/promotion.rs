@@ -7,7 +7,7 @@ use quorate::{
     mirror::{MirrorState, Mirrors, OffsetCopy},
 };
 use quorate_fake_kafka::{Format, GroupKind};
-use quorate_mirror::{MirrorError, Promoted, force_promotion};
+use quorate_mirror::{MirrorError, Promoted, Selection, UncopiedGroups, force_promotion};
 use tokio::time::timeout;
 
 use super::{Setup, WITHIN, name, records};
@@ -77,8 +77,8 @@ async fn a_promotion_requires_a_complete_copy_of_an_unused_source() {
     kafka.commit_offset("billing", "orders", 0, 15, "");
     setup.commit_locally("only.here", 1).await;
     let own_groups = ["early", "only.here"].map(|group| group.parse().unwrap());
-    let waiting = |announced: &[_]| {
-        assert_eq!(announced, own_groups);
+    let waiting = |announced: &UncopiedGroups| {
+        assert_eq!(announced.local, own_groups);
         kafka.set_config("orders", "retention.ms", "123456");
     };
     let promoted = setup.mirror().promote(QUIET_TIME, waiting).await.unwrap();
@@ -114,8 +114,53 @@ async fn a_copied_offset_that_the_source_no_longer_shows_prevents_the_promotion(
     setup.wait_for_copy().await;
     let partition = PartitionId { topic: setup.client.topic(&name("orders")).await.unwrap().id, index: 0 };
     let copy = OffsetCopy { partition, expected: None, offset: 3, metadata: String::new() };
-    Mirrors::of(&setup.client).copy_offsets(&"hidden".parse().unwrap(), vec![copy]).await.unwrap();
-    setup.assert_refused("group hidden has copied offsets that the source no longer shows", || {}).await;
+    let hidden = ["hidden1", "hidden2"].map(|group| group.parse().unwrap());
+    for group in &hidden {
+        Mirrors::of(&setup.client).copy_offsets(group, vec![copy.clone()]).await.unwrap();
+    }
+    let reason = "have copied offsets that the source no longer shows: hidden1, hidden2";
+    setup.assert_refused(reason, || {}).await;
+    assert!(setup.mirror().preview().await.unwrap().warnings.concat().contains(reason));
+    let mut mirror = setup.mirror();
+    mirror.selection = mirror.selection.without_groups(vec!["hid*".parse().unwrap()]);
+    mirror.promote(QUIET_TIME, |groups| assert_eq!(groups.unselected, hidden)).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pattern_without_a_group_or_an_active_share_group_prevents_the_promotion() {
+    let setup = Setup::new(1).await;
+    setup.kafka.commit_offset("billing", "orders", 0, 0, "");
+    setup.kafka.set_members("workers", GroupKind::Share, &[&["orders"]]);
+    let copier = setup.copier();
+    copier.wait_for_line("share groups are not copied, because Quorate has none: workers").await;
+    setup.assert_refused("have members in the source: workers", || {}).await;
+    let mut mirror = setup.mirror();
+    let groups = ["billing", "biling"].map(|pattern| pattern.parse().unwrap());
+    mirror.selection = Selection::new(vec!["orders".parse().unwrap()], groups.to_vec());
+    let reason = "no group of the source matches `biling`;";
+    assert!(mirror.preview().await.unwrap().warnings.concat().contains(reason));
+    assert!(mirror.promote(QUIET_TIME, |_| {}).await.unwrap_err().to_string().contains(reason));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_promoted_topic_remembers_its_source_even_if_it_is_empty() {
+    for count in [0, 5] {
+        let setup = Setup::new(1).await;
+        (0..count).for_each(|number| _ = setup.source().append(&records(number..number + 1)));
+        let copier = setup.copier();
+        setup.wait_for_state(MirrorState::Following).await;
+        setup.wait_for_copy().await;
+        drop(copier);
+        force_promotion(&setup.client, &setup.mirror().selection).await.unwrap();
+        setup.mirror().run(drop).await.unwrap();
+        let error = setup.mirror_of(&["orders", "missing"]).run(drop).await.unwrap_err();
+        assert!(error.to_string().contains("topic missing is not copied"), "{error}");
+        setup.kafka.delete_topic("orders");
+        setup.kafka.create_topic("orders", 1);
+        setup.source().append(&records(100..105));
+        let error = setup.promote_while(|| {}).await.unwrap_err().to_string();
+        assert!(error.contains("0 to 4 in partition 0 of orders"), "{error}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -140,8 +140,10 @@ async fn tombstones_that_may_have_expired_unseen_stop_the_copy_until_the_mirror_
         // The rule is about the time that has passed.
         tokio::time::sleep(Duration::from_secs(31)).await;
         setup.source().compact(Cleaning { drops_tombstones: true, ..Cleaning::default() });
-        drop(assert_stops(&setup, "may have removed tombstones from offset 10 on", 10).await);
+        // That comes too late.
         setup.kafka.set_config("orders", "delete.retention.ms", "86400000");
+        drop(assert_stops(&setup, "may have removed tombstones from offset 10 on", 10).await);
+        assert_eq!(setup.wait_for_state(MirrorState::Stopped).await.lag(), 3);
         let (_copier, _) = assert_stops(&setup, "may have removed tombstones", 10).await;
         setup.client.delete_topic(&name("orders")).await.unwrap();
         setup.assert_same("orders", 0).await;

@@ -16,6 +16,8 @@ pub enum GroupKind {
     Consumer,
     /// Kafka Streams with `group.protocol=streams`, which only ListGroups shows.
     Streams,
+    /// Share consumers, which only ListGroups shows.
+    Share,
     /// Kafka Connect workers, whose subscriptions are opaque.
     Connect,
 }

@@ -1,7 +1,7 @@
 //! The syntax of properties files.
 //!
-//! Java treats a backslash as an escape, and kcat does not. So the property decides: those that only Java has are
-//! unescaped, and the others are literal.
+//! Java treats a backslash as an escape, and kcat does not. So the property decides: those that only Java has, or in
+//! which kcat has no use for a backslash, are unescaped, and the others are literal.
 
 use std::{collections::BTreeMap, fs::File, io::Read, path::Path};
 
@@ -9,7 +9,7 @@ use super::error::Problem;
 
 const FILE_BYTES_MAX: u64 = 4 << 20;
 const NAME_BYTES_MAX: usize = 200;
-const JAVA_PREFIXES: [&str; 3] = ["sasl.jaas.config", "ssl.truststore.", "ssl.keystore."];
+const JAVA_PREFIXES: [&str; 4] = ["bootstrap.servers", "sasl.jaas.config", "ssl.truststore.", "ssl.keystore."];
 /// The properties of kcat whose value may end in a backslash, which otherwise continues the line.
 const SINGLE_LINE: [&str; 4] = ["sasl.username", "sasl.password", "ssl.key.password", "ssl.ca.location"];
 

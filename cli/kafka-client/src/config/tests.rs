@@ -24,6 +24,7 @@ fn a_kcat_file_is_read_however_it_was_saved() {
         KCAT.replace('\n', "\r").into(),
         KCAT.replace('\n', " \t\n\n  ").into(),
         KCAT.replace("\ns", "\nkafka.s").into(),
+        KCAT.replace("a:1", "a\\:1").into(),
         separated(": ").into(),
         separated(" = ").into(),
         utf16,

@@ -129,7 +129,12 @@ impl Copier<'_> {
                     let vanished = round.vanished.iter().map(|group| {
                         format!("group {group} is no longer copied: the source has deleted its offsets, or the user may no longer describe it")
                     });
-                    let current = failures.map(ToString::to_string).chain(local).chain(vanished).collect();
+                    let current = failures
+                        .map(ToString::to_string)
+                        .chain(groups.warnings())
+                        .chain(local)
+                        .chain(vanished)
+                        .collect();
                     has_failed = !groups.failures.is_empty() || !round.failures.is_empty();
                     current
                 }

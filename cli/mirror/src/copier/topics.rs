@@ -11,8 +11,9 @@ use tokio::time::{sleep, timeout};
 
 use super::{Copier, Followed, Warnings};
 use crate::{
-    MirrorError,
+    MirrorError, NO_MATCH,
     error::listed,
+    identity::SourceId,
     partition::TopicRules,
     survey::{NOT_A_MIRROR, SourceTopic, Surveyed, TargetTopic, check_partition_count},
     time::now_ms,
@@ -68,9 +69,7 @@ impl Copier<'_> {
         if !promoted.is_empty() {
             self.note(format!("not copying the topics that are promoted: {}", listed(&promoted)));
         }
-        if self.followed.lock().is_empty() && (promoted.is_empty() || needs_retry) {
-            const NO_MATCH: &str = "no topic of the source matches; correct the names, and check that the source \
-                 lets you describe the topics";
+        if self.followed.lock().is_empty() && (promoted.is_empty() || needs_retry || !obstacles.is_empty()) {
             let reason = if obstacles.is_empty() { NO_MATCH.to_owned() } else { listed(obstacles) };
             return Err(MirrorError::NoTopics(reason));
         }
@@ -172,7 +171,7 @@ impl Copier<'_> {
             Ok(source) => source,
             Err(obstacle) => {
                 applied.needs_retry = true;
-                return TopicRules { follows_retention, tombstone_retention: None, obstacle: Some(obstacle) };
+                return TopicRules { obstacle: Some(obstacle), ..TopicRules::default() };
             }
         };
         applied.warnings.extend(source.warnings(name));
@@ -184,7 +183,8 @@ impl Copier<'_> {
             ));
         }
         let obstacle = self.add_partitions(mirror, source, applied).await.err();
-        TopicRules { follows_retention, tombstone_retention: source.configs.tombstone_retention(), obstacle }
+        let tombstone_retention = source.configs.tombstone_retention();
+        TopicRules { follows_retention, tombstone_retention, read_at_ms: source.read_at_ms, obstacle }
     }
 
     async fn add_partitions(
@@ -228,9 +228,14 @@ impl Copier<'_> {
         }
         let mut stored = self.mirror.mirrors().progress(mirror.id, Vec::new()).await?.partitions;
         // A new partition would count as stale until its first report.
-        let begun = MirrorProgress { advanced_at_ms: Some(now_ms()), ..MirrorProgress::default() };
+        let begun = |index| MirrorProgress {
+            advanced_at_ms: Some(now_ms()),
+            tombstone_retention: rules.tombstone_retention,
+            source: (index == 0).then(|| SourceId::of(&mirror.options).to_string()),
+            ..MirrorProgress::default()
+        };
         let new = (0..).zip(&stored).filter(|(_, progress)| **progress == MirrorProgress::default());
-        let reports: Vec<_> = new.map(|(index, _)| (index, begun.clone())).collect();
+        let reports: Vec<_> = new.map(|(index, _)| (index, begun(index))).collect();
         if !reports.is_empty() {
             stored = self.mirror.mirrors().progress(mirror.id, reports).await?.partitions;
         }

@@ -1,6 +1,10 @@
 //! The progress of one partition, as its copier knows it.
 
+use std::time::Duration;
+
 use quorate::mirror::{MirrorProblem, MirrorProgress, Severity};
+
+use super::TopicRules;
 
 /// The ends of a partition in the source at some time.
 #[derive(Clone, Copy, Debug)]
@@ -38,13 +42,34 @@ impl Progress {
         }
     }
 
+    /// Returns true if the source cannot have removed, by `time_ms`, a tombstone whose key has a copied record.
+    ///
+    /// Such a tombstone was written after the copy was last complete. Its retention began when compaction removed the
+    /// older record, which was after `first_read_ms`.
+    pub(super) fn is_in_time(&self, first_read_ms: Option<i64>, time_ms: i64) -> bool {
+        first_read_ms.zip(self.report.tombstone_retention).is_none_or(|(first_read_ms, retention)| {
+            let since_ms = self.report.complete_as_of_ms.unwrap_or(i64::MIN).max(first_read_ms);
+            i128::from(time_ms) - i128::from(since_ms) <= retention.as_millis().cast_signed()
+        })
+    }
+
+    /// Takes over the tombstone retention of the source. A longer one does not count if it may have come too late.
+    pub(super) fn follow(&mut self, rules: &TopicRules, first_read_ms: Option<i64>) {
+        let length = |retention: Option<Duration>| retention.unwrap_or(Duration::MAX);
+        let is_shorter = length(rules.tombstone_retention) < length(self.report.tombstone_retention);
+        if is_shorter || self.is_in_time(first_read_ms, rules.read_at_ms) {
+            self.report.tombstone_retention = rules.tombstone_retention;
+        }
+    }
+
     /// Begins an attempt at the end offset of the partition.
-    pub(super) fn begin_at(&mut self, end_offset: u64) {
+    pub(super) fn begin_at(&mut self, end_offset: u64, source_end_offset: u64) {
         // The target has lost records in an unsafe recovery.
         if end_offset < self.report.end_offset {
             self.report.complete_as_of_ms = None;
         }
         self.report.end_offset = end_offset;
+        self.report.source_end_offset = source_end_offset;
         self.is_verified = true;
         self.awaited = None;
     }
@@ -54,7 +79,6 @@ impl Progress {
         let report = &mut self.report;
         let has_advanced = end_offset > report.end_offset || end_offset >= source.high_watermark;
         report.end_offset = end_offset;
-        report.source_end_offset = source.high_watermark;
         let reached = [Some(source), self.awaited].into_iter().flatten().find(|seen| seen.high_watermark <= end_offset);
         if let Some(reached) = reached {
             report.complete_as_of_ms = report.complete_as_of_ms.max(Some(reached.at_ms));
@@ -82,7 +106,6 @@ impl Progress {
 
     /// Records that the source has further records, but has filled its response with those of other partitions.
     pub(super) fn wait_for_turn(&mut self, source: Observation, now_ms: i64) {
-        self.report.source_end_offset = source.high_watermark;
         self.awaited.get_or_insert(source);
         if self.report.problem.as_ref().is_none_or(|problem| problem.severity == Severity::Transient) {
             self.report.advanced_at_ms = Some(now_ms);
@@ -115,6 +138,28 @@ mod tests {
         };
         assert_eq!([step(5, 10, 1), step(9, 20, 2), step(15, 30, 3)], [None, None, Some(1)]);
         assert_eq!([step(29, 40, 4), step(30, 50, 5), step(60, 60, 6)], [Some(1), Some(3), Some(6)]);
+    }
+
+    #[test]
+    fn a_longer_tombstone_retention_counts_if_it_is_seen_in_time_or_once_the_copy_has_caught_up() {
+        let rules = |ms: Option<u64>, read_at_ms| TopicRules {
+            tombstone_retention: ms.map(Duration::from_millis),
+            read_at_ms,
+            ..TopicRules::default()
+        };
+        for longer in [Some(1_000), None] {
+            for (read_at_ms, counts) in [(10, true), (11, false)] {
+                let mut progress = Progress::default();
+                progress.follow(&rules(Some(10), 0), Some(0));
+                progress.follow(&rules(longer, read_at_ms), Some(0));
+                assert_eq!(progress.is_in_time(Some(0), 100), counts);
+                progress.advance(1, Observation { last_stable: 1, high_watermark: 1, at_ms: 20 }, 20);
+                progress.follow(&rules(longer, read_at_ms), Some(0));
+                assert!(progress.is_in_time(Some(0), 100));
+                progress.follow(&rules(Some(10), 500), Some(0));
+                assert!(!progress.is_in_time(Some(0), 100));
+            }
+        }
     }
 
     #[test]

@@ -78,6 +78,8 @@ pub(crate) struct TopicRules {
     pub(crate) follows_retention: bool,
     /// The time for which the source keeps a tombstone, if it compacts the topic.
     pub(crate) tombstone_retention: Option<Duration>,
+    /// A time at which the source already had these settings.
+    pub(crate) read_at_ms: i64,
     /// The reason why no partition may be copied.
     pub(crate) obstacle: Option<String>,
 }
@@ -136,14 +138,15 @@ impl PartitionTask {
     /// of the memory that all share while its append is retried.
     async fn attempt(&self, is_failing: bool, has_appended: &mut bool) -> Result<Infallible, Interruption> {
         let Shared { source, target, .. } = &*self.shared;
-        self.rules()?;
+        let rules = self.rules()?;
         let position = target.position(self.partition).await?;
+        self.progress.lock().follow(&rules, position.first_arrival_ms);
         if position.mirrored_end_offset < position.end_offset {
             return Err(Interruption::new(Severity::Stopped, "the topic was promoted, and has records of its own"));
         }
         let leader = source.leader(&self.name.to_string(), self.partition.index).await?;
         let bounds = check_continuity(source, &leader, &self.source_id, &position).await?;
-        self.progress.lock().begin_at(position.end_offset);
+        self.progress.lock().begin_at(position.end_offset, bounds.high_watermark);
         let MirrorPosition { log_start_offset, end_offset, first_arrival_ms, .. } = position;
         let mut copied = Copied {
             log_start_offset,
@@ -204,14 +207,16 @@ impl PartitionTask {
         let rules = self.rules()?;
         let Fetched { last_stable, high_watermark, log_start, .. } = *fetched;
         let seen = Observation { last_stable, high_watermark, at_ms: unix_ms(fetched.requested_at) };
+        self.progress.lock().follow(&rules, copied.first_read_ms);
+        self.progress.lock().report.source_end_offset = high_watermark;
         let mut ranges = Ranges::new(fetched.batches.clone(), &fetched.aborted);
         // Splitting may need more memory than the fetch has.
         let mut bytes_max = (fetched.batches.len() + APPEND_BYTES_MIN).min(APPEND_BYTES_MAX);
         while !ranges.is_empty() {
             let _memory = self.shared.append_memory.acquire_many(bytes_max as u32).await;
             let NextRange { range, removed_from } = ranges.next(copied.end_offset, bytes_max)?;
-            if let Some((offset, retention)) = removed_from.zip(rules.tombstone_retention) {
-                self.check_tombstones(copied, offset, retention).await?;
+            if let Some(offset) = removed_from {
+                self.check_tombstones(copied, offset).await?;
             }
             let has_records = !range.batches.is_empty();
             let log_start_offset = log_start.min(copied.end_offset);
@@ -247,16 +252,9 @@ impl PartitionTask {
     }
 
     /// Checks that the source cannot have removed a tombstone at `offset` or later whose key has a copied record.
-    ///
-    /// Such a tombstone was written after the copy was last complete. Its retention began when compaction removed the
-    /// older record, which was after that record was read.
-    async fn check_tombstones(&self, copied: &Copied, offset: u64, retention: Duration) -> Result<(), Interruption> {
-        let Some(first_read_ms) = copied.first_read_ms else { return Ok(()) };
+    async fn check_tombstones(&self, copied: &Copied, offset: u64) -> Result<(), Interruption> {
         let read_ms = now_ms();
-        let is_in_time = || {
-            let since_ms = self.progress.lock().report.complete_as_of_ms.unwrap_or(i64::MIN).max(first_read_ms);
-            i128::from(read_ms) - i128::from(since_ms) <= retention.as_millis().cast_signed()
-        };
+        let is_in_time = || self.progress.lock().is_in_time(copied.first_read_ms, read_ms);
         if is_in_time() {
             return Ok(());
         }
@@ -269,6 +267,7 @@ impl PartitionTask {
         if is_in_time() {
             return Ok(());
         }
+        let retention = self.progress.lock().report.tombstone_retention.unwrap_or_default();
         Err(Interruption::new(
             Severity::Final,
             format!(

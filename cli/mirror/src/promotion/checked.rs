@@ -13,6 +13,7 @@ use quorate::{
 use tokio::time::sleep;
 
 use super::{
+    UncopiedGroups,
     source_state::{PARTITIONS_IN_FLIGHT_MAX, SourcePartition, SourceState},
     stranded::Writable,
 };
@@ -64,11 +65,16 @@ impl Mirror {
     /// # Errors
     /// [`MirrorError::NotReady`] if a check fails, and [`MirrorError::Stranded`] or [`MirrorError::Incomplete`] if the
     /// source has more than writable topics. After any other error, a repetition tells whether the topics were promoted.
-    pub async fn promote(&self, quiet_time: Duration, waiting: impl FnOnce(&[Name])) -> Result<Promoted, MirrorError> {
+    pub async fn promote(
+        &self,
+        quiet_time: Duration,
+        waiting: impl FnOnce(&UncopiedGroups),
+    ) -> Result<Promoted, MirrorError> {
         let candidates = self.candidates().await?;
         let mut missing = candidates.writable.iter().filter(|(_, topic)| topic.partitions == 0);
-        let missing =
-            missing.next().map(|(name, _)| not_ready(name, "it has not been copied; run `quorate mirror run TOPIC`"));
+        let missing = missing.next().map(|(name, _)| {
+            not_ready(name, "it has not been copied; run `quorate mirror run --from HOST:PORT TOPIC`")
+        });
         let has_promoted = candidates.writable.values().any(|topic| topic.partitions > 0);
         // After a failover, the topics that were not copied are among the losses to list.
         let missing = match missing {
@@ -90,10 +96,13 @@ impl Mirror {
         }
         let counts = candidates.partition_counts();
         let before = SourceState::read(self, &counts).await?;
+        before.groups.check_patterns().map_err(MirrorError::NotReady)?;
         before.check_unused(self).await?;
         self.check_not_stopped(&candidates).await?;
-        let own_groups = self.groups_with_own_offsets(&candidates, &before.groups).await?;
-        waiting(&own_groups);
+        let topics = candidates.mirrors.iter().map(|(name, (mirror, _))| (mirror.id, name.to_string())).collect();
+        let uncopied = self.uncopied_groups(&topics, &before.groups).await?;
+        uncopied.check_originals().map_err(MirrorError::NotReady)?;
+        waiting(&uncopied);
         sleep(quiet_time).await;
         let state = SourceState::read(self, &counts).await?;
         state.check_unchanged_since(&before).map_err(MirrorError::NotReady)?;
@@ -101,7 +110,7 @@ impl Mirror {
         let candidates = self.with_final_configs(&counts).await?;
         self.check_complete(&candidates, &state).await?;
         let mut local_groups = self.copy_final_offsets(&candidates, &before).await?;
-        local_groups.extend(own_groups);
+        local_groups.extend(uncopied.local);
         promoted.local_groups = local_groups.into_iter().collect();
         promoted.groups =
             before.groups.offsets.keys().filter(|group| !promoted.local_groups.contains(group)).cloned().collect();

@@ -8,4 +8,5 @@ mod stranded;
 
 pub use checked::Promoted;
 pub use forced::{Forced, ForcedPartition, force_promotion};
+pub use offsets::UncopiedGroups;
 pub use stranded::StrandedRange;

@@ -51,14 +51,19 @@ impl SourceState {
         let mut active = Vec::new();
         for (group, members) in mirror.source.group_members(names).await {
             let members = members?;
-            let has_offsets = || Name::parse_group(&group).is_ok_and(|name| self.groups.offsets.contains_key(&name));
-            if members.count > 0 && members.topics.map_or_else(has_offsets, |read| !read.is_disjoint(&topics)) {
+            let may_read = || {
+                let name = Name::parse_group(&group);
+                name.is_ok_and(|name| {
+                    self.groups.offsets.contains_key(&name) || self.groups.share_groups.contains(&name)
+                })
+            };
+            if members.count > 0 && members.topics.map_or_else(may_read, |read| !read.is_disjoint(&topics)) {
                 active.push(group);
             }
         }
         if !active.is_empty() {
             return Err(MirrorError::NotReady(format!(
-                "these groups have members in the source: {}; stop them, or leave the groups out with --groups",
+                "these groups have members in the source: {}; stop them, or leave them out with --exclude-groups",
                 listed(active)
             )));
         }

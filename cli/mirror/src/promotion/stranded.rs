@@ -6,7 +6,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use quorate::{PartitionId, PartitionIndex, TopicId, TopicName, mirror::MirrorPosition};
 
 use super::source_state::{PARTITIONS_IN_FLIGHT_MAX, SourcePartition};
-use crate::{Mirror, MirrorError, partition::shortened_to};
+use crate::{Mirror, MirrorError, REQUESTS_IN_FLIGHT_MAX, identity::SourceId, partition::shortened_to};
 
 /// The offsets at which a partition of the source may have records that were not copied.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,30 +44,43 @@ impl Mirror {
         &self,
         topics: &BTreeMap<TopicName, Writable>,
     ) -> Result<Vec<StrandedRange>, MirrorError> {
+        let sources: Vec<_> = topics.values().map(|topic| self.source_of(*topic)).collect();
+        let sources: Vec<_> = stream::iter(sources).buffered(REQUESTS_IN_FLIGHT_MAX).try_collect().await?;
         let mut lookups = Vec::new();
-        for (name, topic) in topics {
+        for ((name, topic), source) in topics.iter().zip(&sources) {
             let partitions = (0..topic.source_partitions).map(|index| SourcePartition { topic: name.clone(), index });
-            lookups.extend(partitions.map(|partition| self.stranded_in(partition, *topic)));
+            lookups.extend(partitions.map(|partition| self.stranded_in(partition, *topic, source.as_ref())));
         }
         let found: Vec<Option<StrandedRange>> =
             stream::iter(lookups).buffered(PARTITIONS_IN_FLIGHT_MAX).try_collect().await?;
         Ok(found.into_iter().flatten().collect())
     }
 
+    async fn source_of(&self, topic: Writable) -> Result<Option<SourceId>, quorate::Error> {
+        if topic.partitions == 0 { Ok(None) } else { self.former_source(topic.id).await }
+    }
+
     async fn stranded_in(
         &self,
         partition: SourcePartition,
         topic: Writable,
+        source: Option<&SourceId>,
     ) -> Result<Option<StrandedRange>, MirrorError> {
         let position = match partition.index < topic.partitions {
             true => self.mirrors().position(PartitionId { topic: topic.id, index: partition.index }).await?,
             false => MirrorPosition { source_epoch: -1, ..MirrorPosition::default() },
         };
         let leader = self.source.leader(&partition.topic.to_string(), partition.index).await?;
+        if let Some(Err(reason)) = source.map(|source| source.check_cluster(&leader.cluster_id)) {
+            return Err(MirrorError::NoTopics(format!("topic {}: {reason}", partition.topic)));
+        }
+        let found = SourceId::new(&leader.cluster_id, leader.topic_id);
+        let is_recreated = source.is_some_and(|source| source.check(&found).is_err());
         let bounds = self.source.bounds(&leader).await?;
         let copied_to = position.mirrored_end_offset;
         let is_another_log = bounds.high_watermark < copied_to || (0..position.source_epoch).contains(&leader.epoch);
         let same_to = match shortened_to(&self.source, &leader, &position).await? {
+            _ if is_recreated => 0,
             Some(epoch_end) => epoch_end,
             None if is_another_log => 0,
             None => copied_to,

@@ -50,6 +50,9 @@ struct SourceArgs {
     /// Only this consumer group, or those with a prefix such as 'bill*'; may be repeated [default: all groups]
     #[arg(long, value_name = "GROUP", value_parser = NamePattern::parse_group)]
     groups: Vec<NamePattern>,
+    /// Leave out this consumer group, or those with a prefix; '*' is all groups; may be repeated
+    #[arg(long, value_name = "GROUP", value_parser = NamePattern::parse_group)]
+    exclude_groups: Vec<NamePattern>,
 }
 
 fn topic_pattern(text: &str) -> Result<TopicPattern, PatternError> {
@@ -58,7 +61,7 @@ fn topic_pattern(text: &str) -> Result<TopicPattern, PatternError> {
 
 impl SourceArgs {
     fn selection(&self) -> Selection {
-        Selection::new(self.topics.clone(), self.groups.clone())
+        Selection::new(self.topics.clone(), self.groups.clone()).without_groups(self.exclude_groups.clone())
     }
 
     async fn connect(&self, context: &Context) -> Result<Mirror, Failure> {

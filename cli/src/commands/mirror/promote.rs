@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use quorate_cluster_config::visible;
-use quorate_mirror::{Forced, MirrorError, StrandedRange, force_promotion};
+use quorate_mirror::{Forced, MirrorError, StrandedRange, UncopiedGroups, force_promotion};
 use serde::Serialize;
 
 use super::{SourceArgs, delay_text, names};
@@ -93,8 +93,13 @@ pub(super) async fn run(context: &Context, args: PromoteArgs) -> Result<(), Fail
     }
     let mirror = args.source.connect(context).await?;
     let quiet_time = humantime::format_duration(args.quiet_time);
-    let waiting = |own_groups: &[quorate::Name]| {
-        for group in own_groups {
+    let waiting = |groups: &UncopiedGroups| {
+        for group in &groups.unselected {
+            warn(&format!(
+                "group {group} is not selected, so it keeps the offsets that it has here, which may be outdated"
+            ));
+        }
+        for group in &groups.local {
             warn(&format!(
                 "group {group} was used in this cluster, so it keeps its own offsets; to take those of the source \
                  instead, interrupt this command, and first delete the group here"

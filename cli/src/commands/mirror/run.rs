@@ -5,7 +5,7 @@ use clap::Args;
 use parking_lot::Mutex;
 use quorate::topic_options::{MIRROR_OVERRIDES, MIRROR_SOURCE};
 use quorate::{TopicConfig, TopicOptionChanges, limits};
-use quorate_mirror::{Event, Mirror, Summary};
+use quorate_mirror::{Event, Mirror, NO_MATCH, Summary};
 use serde::Serialize;
 use serde_json::json;
 
@@ -126,9 +126,7 @@ async fn preview(context: &Context, mirror: &Mirror) -> Result<(), Failure> {
     context.show(&view)?;
     let blocked = view.topics.iter().filter(|topic| topic.obstacle.is_some()).count() as u64;
     match blocked {
-        _ if view.topics.is_empty() => Err(Failure::message(
-            "no topic of the source matches; correct the names, and check that the source lets you describe the topics",
-        )),
+        _ if view.topics.is_empty() => Err(Failure::message(NO_MATCH)),
         0 => Ok(()),
         _ => Err(Failure::message(format!(
             "{} cannot be copied; remove the obstacles that are listed",

@@ -22,7 +22,7 @@ const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time to wait for the open transactions of the partitions.
 const TRANSACTIONS_TIMEOUT: Duration = Duration::from_secs(2);
 const MIRROR_NOTE: &str = "This topic is a read-only mirror. `quorate mirror status` shows its progress, and `quorate \
-     mirror promote TOPIC` makes it writable.";
+     mirror promote --from HOST:PORT TOPIC` makes it writable.";
 
 #[derive(Debug, Args)]
 #[command(after_help = "\

@@ -30,7 +30,8 @@ pub(in crate::console) async fn section(caller: &Caller, topic: &TopicInfo, opti
     html! {
         section #mirror {
             p.note {
-                "This topic is a read-only mirror. " code { "quorate mirror promote TOPIC" } " makes it writable."
+                "This topic is a read-only mirror. "
+                code { "quorate mirror promote --from HOST:PORT TOPIC" } " makes it writable."
                 @if options.follows_source_retention() { " Until then, its retention follows the source." }
             }
             @match view {

@@ -10,7 +10,7 @@ pub const STALE_AFTER: Duration = Duration::from_secs(60);
 /// The time within which a working copier reports progress.
 const ADVANCING_WITHIN: Duration = Duration::from_secs(15);
 
-/// The maximum length of the message of a [`MirrorProblem`].
+/// The maximum length of each text in a [`MirrorProgress`].
 pub const PROBLEM_BYTES_MAX: usize = 1024;
 
 /// The progress of a mirrored partition. Times are in milliseconds since the Unix epoch.
@@ -26,6 +26,11 @@ pub struct MirrorProgress {
     pub complete_as_of_ms: Option<i64>,
     /// The reason why the copy does not advance.
     pub problem: Option<MirrorProblem>,
+    /// The shortest time for which the source may have kept the tombstones that are not copied yet. `None` if it has
+    /// kept all of them.
+    pub tombstone_retention: Option<Duration>,
+    /// In the first partition, the topic's `mirror.source`. Unlike the option, this outlasts the promotion.
+    pub source: Option<String>,
 }
 
 /// The reason why the copy of a partition does not advance.
@@ -128,7 +133,9 @@ impl MirrorProgress {
             self.end_offset = report.end_offset;
             self.source_end_offset = report.source_end_offset;
             self.advanced_at_ms = advanced_at_ms;
+            self.tombstone_retention = report.tombstone_retention;
         }
+        self.source = self.source.take().or(report.source);
         self.complete_as_of_ms = self.complete_as_of_ms.max(report.complete_as_of_ms.min(Some(now_ms)));
         if is_relevant && self.final_problem().is_none() {
             self.problem = report.problem;
@@ -146,7 +153,13 @@ mod tests {
 
     fn report(end_offset: u64, advanced_at_ms: i64, complete_as_of_ms: Option<i64>) -> MirrorProgress {
         let advanced_at_ms = Some(advanced_at_ms);
-        MirrorProgress { end_offset, source_end_offset: 9, advanced_at_ms, complete_as_of_ms, problem: None }
+        MirrorProgress {
+            end_offset,
+            source_end_offset: 9,
+            advanced_at_ms,
+            complete_as_of_ms,
+            ..MirrorProgress::default()
+        }
     }
 
     fn failed(severity: Severity) -> MirrorProgress {

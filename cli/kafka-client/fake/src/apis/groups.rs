@@ -128,6 +128,7 @@ fn types(group: &Group) -> [&'static str; 2] {
         GroupKind::Classic => ["consumer", "classic"],
         GroupKind::Consumer => ["consumer", "consumer"],
         GroupKind::Streams => ["streams", "streams"],
+        GroupKind::Share => ["share", "share"],
         GroupKind::Connect => ["connect", "classic"],
     }
 }

@@ -24,7 +24,7 @@ async fn many_groups_share_their_requests_and_each_gets_its_own_result() {
             kafka.commit_offset(&number.to_string(), "t", 0, number as u64, "");
             kafka.set_members(&number.to_string(), kinds[number % 2], &vec![&["t"][..]; number % 3]);
         }
-        let groups = client.groups().await.unwrap();
+        let groups = Vec::from_iter(client.groups().await.unwrap().into_keys());
         let offsets = client.group_offsets(groups.clone(), &["t".into()].into()).await;
         let members = client.group_members(groups).await;
         for number in 0..1_000 {
@@ -46,7 +46,7 @@ async fn offsets_are_found_after_their_coordinator_has_moved_or_stopped() {
         for group in ["a", "b", "c"] {
             kafka.commit_offset(group, "t", 1, 60, "note");
         }
-        assert_eq!(client.groups().await.unwrap(), ["a", "b", "c"]);
+        assert_eq!(Vec::from_iter(client.groups().await.unwrap().into_keys()), ["a", "b", "c"]);
         for round in 0..3 {
             for group in ["a", "b", "c", "unknown"] {
                 assert_eq!(offsets(&client, group).await.offsets, kafka.group_offsets(group));

@@ -157,6 +157,13 @@ async fn check_records(records: &Records, memory: &ClientBudget) -> Result<(), A
              the topic has a key index; set index.keys=false on the topic"
         )),
         AppendRejection::Refused(error) => error,
+        AppendRejection::Batch(error) => ApiError::new(
+            errors::of_batch(&error).code,
+            format!(
+                "readers could not decode the batch at offset {offset}: {error}; the copy continues once the source \
+                 has deleted that batch"
+            ),
+        ),
         other => {
             let error = ApiError::from(other);
             ApiError::new(error.code, format!("offset {offset}: {}", error.message))
