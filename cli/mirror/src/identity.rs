@@ -38,7 +38,7 @@ impl SourceId {
         }
         Err(format!(
             "the topic was copied from cluster {}, but the source is cluster {found}; correct --from, or delete the \
-             topic here to copy it again",
+             mirror to copy it again",
             self.cluster
         ))
     }

@@ -3,8 +3,12 @@
 use std::time::Duration;
 
 use quorate::mirror::{MirrorProblem, MirrorProgress, Severity};
+use tokio::time::Instant;
 
 use super::TopicRules;
+
+/// The time without a look at the stored progress after which other copiers may know more. Reports are more frequent.
+const OUTDATED_AFTER: Duration = Duration::from_secs(15);
 
 /// The ends of a partition in the source at some time.
 #[derive(Clone, Copy, Debug)]
@@ -24,12 +28,14 @@ pub(crate) struct Progress {
     pub(crate) is_verified: bool,
     /// The oldest observation that the copy has not reached. Under load, it never reaches the newest one.
     awaited: Option<Observation>,
+    /// The time of the last look at the stored progress.
+    learned_at: Option<Instant>,
 }
 
 impl Progress {
     /// Continues from what earlier copiers have reported.
     pub(crate) fn resume(stored: MirrorProgress) -> Self {
-        Self { report: stored, is_verified: false, awaited: None }
+        Self { report: stored, is_verified: false, awaited: None, learned_at: Some(Instant::now()) }
     }
 
     /// Takes over what other copiers have reported.
@@ -37,9 +43,19 @@ impl Progress {
         if stored.final_problem().is_some() {
             self.interrupt(stored.problem.clone());
         }
+        self.learned_at = Some(Instant::now());
+        if stored.advanced_at_ms > self.report.advanced_at_ms {
+            self.report.tombstone_retention = stored.tombstone_retention;
+        }
         if stored.end_offset <= self.report.end_offset {
             self.report.complete_as_of_ms = self.report.complete_as_of_ms.max(stored.complete_as_of_ms);
         }
+    }
+
+    /// Returns true if this copier was paused or cut off, so that another one may have seen a change of the tombstone
+    /// retention.
+    pub(super) fn may_have_missed_retention(&self) -> bool {
+        self.report.tombstone_retention.is_some() && self.learned_at.is_none_or(|at| at.elapsed() > OUTDATED_AFTER)
     }
 
     /// Returns true if the source cannot have removed, by `time_ms`, a tombstone whose key has a copied record.
@@ -159,6 +175,20 @@ mod tests {
                 progress.follow(&rules(Some(10), 500), Some(0));
                 assert!(!progress.is_in_time(Some(0), 100));
             }
+        }
+    }
+
+    #[test]
+    fn the_tombstone_retention_of_the_copier_that_has_advanced_last_counts() {
+        let report = |seconds, advanced_at_ms| MirrorProgress {
+            tombstone_retention: Some(Duration::from_secs(seconds)),
+            advanced_at_ms: Some(advanced_at_ms),
+            ..MirrorProgress::default()
+        };
+        for (stored, expected) in [(report(1, 6), 1), (report(9, 6), 9), (report(9, 5), 5)] {
+            let mut progress = Progress::resume(report(5, 5));
+            progress.learn(&stored);
+            assert_eq!(progress.report.tombstone_retention, Some(Duration::from_secs(expected)));
         }
     }
 

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate::{
     PartitionId, TopicName,
-    mirror::{CopiedRange, MirrorPosition, Mirrors, Severity},
+    mirror::{CopiedRange, MirrorPosition, MirrorProgress, Mirrors, Severity},
 };
 use quorate_kafka_client::{Fetched, KafkaClient};
 use tokio::{
@@ -207,6 +207,10 @@ impl PartitionTask {
         let rules = self.rules()?;
         let Fetched { last_stable, high_watermark, log_start, .. } = *fetched;
         let seen = Observation { last_stable, high_watermark, at_ms: unix_ms(fetched.requested_at) };
+        if !fetched.batches.is_empty() && self.progress.lock().may_have_missed_retention() {
+            let stored = self.stored_progress().await?;
+            self.progress.lock().learn(&stored);
+        }
         self.progress.lock().follow(&rules, copied.first_read_ms);
         self.progress.lock().report.source_end_offset = high_watermark;
         let mut ranges = Ranges::new(fetched.batches.clone(), &fetched.aborted);
@@ -216,7 +220,7 @@ impl PartitionTask {
             let _memory = self.shared.append_memory.acquire_many(bytes_max as u32).await;
             let NextRange { range, removed_from } = ranges.next(copied.end_offset, bytes_max)?;
             if let Some(offset) = removed_from {
-                self.check_tombstones(copied, offset).await?;
+                self.check_tombstones(copied, offset, &rules).await?;
             }
             let has_records = !range.batches.is_empty();
             let log_start_offset = log_start.min(copied.end_offset);
@@ -252,31 +256,43 @@ impl PartitionTask {
     }
 
     /// Checks that the source cannot have removed a tombstone at `offset` or later whose key has a copied record.
-    async fn check_tombstones(&self, copied: &Copied, offset: u64) -> Result<(), Interruption> {
+    async fn check_tombstones(&self, copied: &Copied, offset: u64, rules: &TopicRules) -> Result<(), Interruption> {
         let read_ms = now_ms();
-        let is_in_time = || self.progress.lock().is_in_time(copied.first_read_ms, read_ms);
-        if is_in_time() {
+        if self.progress.lock().is_in_time(copied.first_read_ms, read_ms) {
             return Ok(());
         }
         // Another copier may have kept up meanwhile.
-        let stored = self.shared.target.progress(self.partition.topic, Vec::new()).await?.partitions;
+        let stored = self.stored_progress().await?;
         if self.shared.target.position(self.partition).await?.end_offset != copied.end_offset {
             return Err(Interruption::Conflict);
         }
-        stored.get(self.partition.index as usize).inspect(|stored| self.progress.lock().learn(stored));
-        if is_in_time() {
+        let mut progress = self.progress.lock();
+        progress.learn(&stored);
+        progress.follow(rules, copied.first_read_ms);
+        if progress.is_in_time(copied.first_read_ms, read_ms) {
             return Ok(());
         }
-        let retention = self.progress.lock().report.tombstone_retention.unwrap_or_default();
+        // Only the newest report changes the lag.
+        progress.report.advanced_at_ms = progress.report.advanced_at_ms.max(stored.advanced_at_ms);
+        let retention = progress.report.tombstone_retention;
+        let remedy = match retention == rules.tombstone_retention {
+            true => "raise that config in the source, and",
+            false => "no copier has seen a longer retention in time, so",
+        };
         Err(Interruption::new(
             Severity::Final,
             format!(
                 "the source may have removed tombstones from offset {offset} on, so deleted keys could survive: the \
-                 copy was behind for longer than its delete.retention.ms of {}; raise that config in the source, and \
-                 delete the mirror to copy the topic again",
-                retention.as_millis()
+                 copy was behind for longer than its delete.retention.ms of {}; {remedy} delete the mirror to copy \
+                 the topic again",
+                retention.unwrap_or_default().as_millis()
             ),
         ))
+    }
+
+    async fn stored_progress(&self) -> Result<MirrorProgress, quorate::Error> {
+        let stored = self.shared.target.progress(self.partition.topic, Vec::new()).await?;
+        Ok(stored.partitions.into_iter().nth(self.partition.index as usize).unwrap_or_default())
     }
 
     async fn append(&self, copied: &mut Copied, range: CopiedRange) -> Result<(), Interruption> {

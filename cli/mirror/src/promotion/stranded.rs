@@ -71,8 +71,11 @@ impl Mirror {
             false => MirrorPosition { source_epoch: -1, ..MirrorPosition::default() },
         };
         let leader = self.source.leader(&partition.topic.to_string(), partition.index).await?;
-        if let Some(Err(reason)) = source.map(|source| source.check_cluster(&leader.cluster_id)) {
-            return Err(MirrorError::NoTopics(format!("topic {}: {reason}", partition.topic)));
+        if source.is_some_and(|source| source.check_cluster(&leader.cluster_id).is_err()) {
+            return Err(MirrorError::NoTopics(format!(
+                "topic {} is promoted, and was copied from another cluster; correct --from, or leave the topic out",
+                partition.topic
+            )));
         }
         let found = SourceId::new(&leader.cluster_id, leader.topic_id);
         let is_recreated = source.is_some_and(|source| source.check(&found).is_err());
