@@ -64,7 +64,8 @@ impl Mirror {
     ///
     /// # Errors
     /// [`MirrorError::NotReady`] if a check fails, and [`MirrorError::Stranded`] or [`MirrorError::Incomplete`] if the
-    /// source has more than writable topics. After any other error, a repetition tells whether the topics were promoted.
+    /// source has records or offsets that writable topics lack. After any other error, a repetition tells whether the
+    /// topics were promoted.
     pub async fn promote(
         &self,
         quiet_time: Duration,
