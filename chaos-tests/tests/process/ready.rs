@@ -10,6 +10,10 @@ use std::{
     time::Duration,
 };
 
+use quorate::{
+    Client,
+    mirror::{MirrorProgress, Mirrors},
+};
 use quorate_chaos_tests::{
     harness::{Cli, Node, NodeKind, WayIn, alone, binary, free_ports, recommended, servers, until},
     node_faults::NodeFaults,
@@ -141,6 +145,11 @@ async fn a_node_tells_what_its_topics_hold_and_how_far_behind_groups_are() {
     cli.ok(&["topic", "create", "prices", "--replication-factor", "2", "--config", "cleanup.policy=compact"], b"")
         .await;
     cli.ok(&["topic", "create", "standby", "--replication-factor", "2", "--config", "mirror.source=a/1"], b"").await;
+    // A mirror has a delay only once it has been complete.
+    let mirrors = Mirrors::of(&Client::connect(&servers(&nodes)).await.unwrap());
+    let standby = mirrors.list().await.unwrap().remove(0);
+    let complete = |index| (index, MirrorProgress { complete_as_of_ms: Some(0), ..MirrorProgress::default() });
+    mirrors.progress(standby.id, (0..standby.config.partitions).map(complete).collect()).await.unwrap();
     cli.ok(&["produce", "orders"], b"one\ntwo\n").await;
     cli.ok(&["consume", "orders", "--group", "billing"], b"").await;
     cli.ok(&["produce", "orders"], b"three\nfour\nfive\n").await;
