@@ -43,7 +43,7 @@ class Copiers:
         self.target.run("topic", "delete", topic, "--yes")
 
     def _connect_files(self, topic: str) -> Iterator[str]:
-        """Writes the guide's files, with the settings that depend on this run."""
+        """Writes the guide's files, with the settings for throughput and those that depend on this run."""
         offsets = self.target.work / "mirror.offsets"
         offsets.unlink(missing_ok=True)
         worker = {
@@ -51,12 +51,17 @@ class Copiers:
             "listeners": f"http://{HOST}:{free_ports()}",
             "offset.storage.file.filename": offsets,
             "plugin.discovery": "service_load",
+            # With Connect's default producer settings, MirrorMaker is several times slower.
+            "producer.max.in.flight.requests.per.connection": 5,
+            "producer.batch.size": 512 << 10,
+            "producer.linger.ms": 5,
         }
         connector = {
             "name": "mirror",
             "connector.class": "org.apache.kafka.connect.mirror.MirrorSourceConnector",
             "tasks.max": 4,
             "topics": topic,
+            "source.consumer.max.poll.records": 5000,
             "source.cluster.alias": "kafka",
             "source.cluster.bootstrap.servers": self.source,
             "target.cluster.alias": "quorate",
