@@ -2,6 +2,7 @@
 
 use std::{
     io,
+    pin::pin,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -9,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, select};
 use quorate::{
     Address, Record, TopicAlteration, TopicOptionChanges,
     mirror::{MirrorState, Severity},
@@ -17,6 +18,7 @@ use quorate::{
 use quorate_chaos_tests::harness::until;
 use quorate_fake_kafka::{Cleaning, FakeKafka};
 use quorate_kafka_client::{ClientConfig, Dial, KafkaClient, Stream};
+use tokio::sync::oneshot;
 
 use super::{Copier, Setup, WITHIN, name, records};
 
@@ -228,6 +230,84 @@ async fn a_copier_that_was_cut_off_does_not_stop_a_copy_that_another_one_has_kep
     setup.source().compact(Cleaning::default());
     link.is_up.store(true, Relaxed);
     setup.wait_for_copy().await;
+}
+
+/// Deletes the first key, so that only a gap remains of its tombstone after 31 seconds.
+async fn lose_tombstone(setup: &Setup) {
+    setup.source().append(&[Record { value: None, ..records(0..1).remove(0) }]);
+    setup.source().append(&records(4..5));
+    setup.source().compact(Cleaning::default());
+    // The rule is about the time that has passed.
+    tokio::time::sleep(Duration::from_secs(31)).await;
+    setup.source().compact(Cleaning { drops_tombstones: true, ..Cleaning::default() });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copier_that_was_cut_off_reads_the_configs_before_it_skips_offsets() {
+    if crate::is_real_time() {
+        return;
+    }
+    // The first fetch may come before or after the next survey.
+    for delay in 0..5 {
+        let setup = Setup::new(1).await;
+        setup.source().append(&records(0..3));
+        let link = Arc::new(Link { kafka: setup.kafka.clone(), is_up: true.into() });
+        let mut mirror = setup.mirror();
+        mirror.source = KafkaClient::with_dialer(setup.kafka.addresses(), ClientConfig::default(), link.clone());
+        let copier = Copier::start(mirror);
+        setup.wait_for_state(MirrorState::Following).await;
+        link.is_up.store(false, Relaxed);
+        setup.kafka.break_connections();
+        setup.kafka.set_config("orders", "cleanup.policy", "compact");
+        setup.kafka.set_config("orders", "delete.retention.ms", "30000");
+        lose_tombstone(&setup).await;
+        tokio::time::sleep(Duration::from_secs(40 + 7 * delay)).await;
+        link.is_up.store(true, Relaxed);
+        copier.wait_for_line("may have removed tombstones from offset 3 on").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copier_that_was_paused_learns_of_a_retention_that_only_another_one_has_seen() {
+    if crate::is_real_time() {
+        return;
+    }
+    let setup = Setup::new(1).await;
+    setup.source().append(&records(0..3));
+    let mirror = setup.mirror();
+    let (pause, paused) = oneshot::channel::<()>();
+    let (resume, resumed) = std::sync::mpsc::channel::<()>();
+    let (stop, stopped) = oneshot::channel::<()>();
+    // Blocking its only thread pauses all tasks of this copier.
+    let copier = tokio::task::spawn_blocking(move || {
+        let controlled = async {
+            paused.await.unwrap();
+            resumed.recv().unwrap();
+            stopped.await.unwrap();
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async { drop(select(pin!(mirror.run(|_| {})), pin!(controlled)).await) });
+    });
+    setup.wait_for_state(MirrorState::Following).await;
+    pause.send(()).unwrap();
+    setup.kafka.break_connections();
+    setup.kafka.set_config("orders", "cleanup.policy", "compact");
+    setup.kafka.set_config("orders", "delete.retention.ms", "30000");
+    let other = setup.copier();
+    let has_retention = async || {
+        let progress = setup.wait_for_state(MirrorState::Following).await;
+        progress.tombstone_retention.ok_or_else(|| format!("{progress:?}"))
+    };
+    until("the retention is stored", WITHIN, has_retention).await;
+    drop(other);
+    setup.source().append(&records(2..3));
+    lose_tombstone(&setup).await;
+    setup.kafka.set_config("orders", "cleanup.policy", "delete");
+    resume.send(()).unwrap();
+    let problem = setup.wait_for_state(MirrorState::Stopped).await.problem.unwrap();
+    assert!(problem.message.contains("may have removed tombstones from offset 4 on"), "{problem:?}");
+    stop.send(()).unwrap();
+    copier.await.unwrap();
 }
 
 /// A connection to the source that can be cut.

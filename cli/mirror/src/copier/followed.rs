@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use crate::{
     groups::Destination,
     identity::SourceId,
-    partition::{PartitionTask, Progress, Shared, TopicRules},
+    partition::{PartitionTask, Progress, Shared, SharedLookup, TopicRules},
 };
 
 /// A mirror and the tasks of its partitions, which end when it is dropped.
@@ -21,6 +21,7 @@ pub(super) struct Followed {
     name: TopicName,
     source_id: SourceId,
     pub(super) rules: Arc<Mutex<TopicRules>>,
+    lookup: Arc<SharedLookup>,
     pub(super) partitions: Vec<Arc<Mutex<Progress>>>,
     tasks: JoinSet<()>,
 }
@@ -32,6 +33,7 @@ impl Followed {
             name: mirror.name.clone(),
             source_id: SourceId::of(&mirror.options),
             rules: Arc::default(),
+            lookup: Arc::default(),
             partitions: Vec::new(),
             tasks: JoinSet::new(),
         }
@@ -48,6 +50,7 @@ impl Followed {
                 partition: PartitionId { topic: self.id, index },
                 source_id: self.source_id.clone(),
                 rules: self.rules.clone(),
+                lookup: self.lookup.clone(),
                 progress,
             };
             self.tasks.spawn(task.run());

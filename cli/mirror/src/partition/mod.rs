@@ -4,14 +4,17 @@
 //! * `continuity.rs` checks first that the source still has the log that was copied.
 //! * `ranges.rs` turns a fetch into appends, and decides which offsets are skipped.
 //! * `progress.rs` tracks how far the copy is.
+//! * `lookup.rs` reads what other copiers have reported.
 
 mod continuity;
 mod interruption;
+mod lookup;
 mod progress;
 mod ranges;
 mod task;
 
 pub(crate) use continuity::{check_continuity, shortened_to};
 pub(crate) use interruption::Interruption;
+pub(crate) use lookup::SharedLookup;
 pub(crate) use progress::Progress;
 pub(crate) use task::{PartitionTask, Shared, TopicRules};

@@ -30,12 +30,14 @@ pub(crate) struct Progress {
     awaited: Option<Observation>,
     /// The time of the last look at the stored progress.
     learned_at: Option<Instant>,
+    /// A time by which another copier had seen a shorter tombstone retention than this one knew.
+    shortened_by_ms: Option<i64>,
 }
 
 impl Progress {
     /// Continues from what earlier copiers have reported.
     pub(crate) fn resume(stored: MirrorProgress) -> Self {
-        Self { report: stored, is_verified: false, awaited: None, learned_at: Some(Instant::now()) }
+        Self { report: stored, learned_at: Some(Instant::now()), ..Self::default() }
     }
 
     /// Takes over what other copiers have reported.
@@ -45,6 +47,9 @@ impl Progress {
         }
         self.learned_at = Some(Instant::now());
         if stored.advanced_at_ms > self.report.advanced_at_ms {
+            if self.is_shorter(stored.tombstone_retention) {
+                self.shortened_by_ms = stored.advanced_at_ms;
+            }
             self.report.tombstone_retention = stored.tombstone_retention;
         }
         if stored.end_offset <= self.report.end_offset {
@@ -52,10 +57,10 @@ impl Progress {
         }
     }
 
-    /// Returns true if this copier was paused or cut off, so that another one may have seen a change of the tombstone
-    /// retention.
+    /// Returns true if this copier was paused or cut off, so that another one may have seen the source turn on
+    /// compaction or lower the tombstone retention.
     pub(super) fn may_have_missed_retention(&self) -> bool {
-        self.report.tombstone_retention.is_some() && self.learned_at.is_none_or(|at| at.elapsed() > OUTDATED_AFTER)
+        self.learned_at.is_none_or(|at| at.elapsed() > OUTDATED_AFTER)
     }
 
     /// Returns true if the source cannot have removed, by `time_ms`, a tombstone whose key has a copied record.
@@ -69,13 +74,17 @@ impl Progress {
         })
     }
 
-    /// Takes over the tombstone retention of the source. A longer one does not count if it may have come too late.
+    /// Takes over the tombstone retention of the source. A longer one does not count if it may have come too late, or
+    /// may have been read before the shorter one.
     pub(super) fn follow(&mut self, rules: &TopicRules, first_read_ms: Option<i64>) {
-        let length = |retention: Option<Duration>| retention.unwrap_or(Duration::MAX);
-        let is_shorter = length(rules.tombstone_retention) < length(self.report.tombstone_retention);
-        if is_shorter || self.is_in_time(first_read_ms, rules.read_at_ms) {
+        let is_newer = Some(rules.read_at_ms) > self.shortened_by_ms;
+        if self.is_shorter(rules.tombstone_retention) || is_newer && self.is_in_time(first_read_ms, rules.read_at_ms) {
             self.report.tombstone_retention = rules.tombstone_retention;
         }
+    }
+
+    fn is_shorter(&self, retention: Option<Duration>) -> bool {
+        retention.unwrap_or(Duration::MAX) < self.report.tombstone_retention.unwrap_or(Duration::MAX)
     }
 
     /// Begins an attempt at the end offset of the partition.

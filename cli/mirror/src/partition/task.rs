@@ -25,7 +25,7 @@ use tokio::{
 };
 
 use super::{
-    Interruption, Progress, check_continuity,
+    Interruption, Progress, SharedLookup, check_continuity,
     progress::Observation,
     ranges::{NextRange, Ranges},
 };
@@ -54,6 +54,11 @@ const TURN_WAIT_MAX: Duration = Duration::from_secs(600);
 
 /// The time for which a source may be behind the copy before that counts as a loss.
 const BEHIND_MAX: Duration = Duration::from_secs(30);
+
+/// The age up to which the configs of the source show how long it keeps tombstones. Surveys are more frequent.
+const RULES_AGE_MAX_MS: i64 = 60_000;
+/// The age up to which a lookup of the stored progress can replace the response to a report.
+const LOOKUP_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// What the tasks of all partitions share.
 pub(crate) struct Shared {
@@ -91,6 +96,7 @@ pub(crate) struct PartitionTask {
     pub(crate) partition: PartitionId,
     pub(crate) source_id: SourceId,
     pub(crate) rules: Arc<Mutex<TopicRules>>,
+    pub(crate) lookup: Arc<SharedLookup>,
     pub(crate) progress: Arc<Mutex<Progress>>,
 }
 
@@ -207,8 +213,8 @@ impl PartitionTask {
         let rules = self.rules()?;
         let Fetched { last_stable, high_watermark, log_start, .. } = *fetched;
         let seen = Observation { last_stable, high_watermark, at_ms: unix_ms(fetched.requested_at) };
-        if !fetched.batches.is_empty() && self.progress.lock().may_have_missed_retention() {
-            let stored = self.stored_progress().await?;
+        if self.progress.lock().may_have_missed_retention() {
+            let stored = self.stored_progress(LOOKUP_AGE_MAX).await?;
             self.progress.lock().learn(&stored);
         }
         self.progress.lock().follow(&rules, copied.first_read_ms);
@@ -258,11 +264,16 @@ impl PartitionTask {
     /// Checks that the source cannot have removed a tombstone at `offset` or later whose key has a copied record.
     async fn check_tombstones(&self, copied: &Copied, offset: u64, rules: &TopicRules) -> Result<(), Interruption> {
         let read_ms = now_ms();
+        if copied.first_read_ms.is_some() && read_ms.saturating_sub(rules.read_at_ms) > RULES_AGE_MAX_MS {
+            let message = "the source has a gap in its offsets, and its configs have not been read for a minute; \
+                           check that both clusters respond";
+            return Err(Interruption::new(Severity::Transient, message));
+        }
         if self.progress.lock().is_in_time(copied.first_read_ms, read_ms) {
             return Ok(());
         }
         // Another copier may have kept up meanwhile.
-        let stored = self.stored_progress().await?;
+        let stored = self.stored_progress(Duration::ZERO).await?;
         if self.shared.target.position(self.partition).await?.end_offset != copied.end_offset {
             return Err(Interruption::Conflict);
         }
@@ -290,9 +301,9 @@ impl PartitionTask {
         ))
     }
 
-    async fn stored_progress(&self) -> Result<MirrorProgress, quorate::Error> {
-        let stored = self.shared.target.progress(self.partition.topic, Vec::new()).await?;
-        Ok(stored.partitions.into_iter().nth(self.partition.index as usize).unwrap_or_default())
+    async fn stored_progress(&self, age_max: Duration) -> Result<MirrorProgress, Interruption> {
+        let request = async { Ok(self.shared.target.progress(self.partition.topic, Vec::new()).await?.partitions) };
+        self.lookup.get(self.partition.index, age_max, request).await
     }
 
     async fn append(&self, copied: &mut Copied, range: CopiedRange) -> Result<(), Interruption> {
