@@ -185,6 +185,11 @@ impl Mirror {
 
     /// Returns the source of a topic that was a mirror, if it is known.
     pub(crate) async fn former_source(&self, topic: TopicId) -> Result<Option<SourceId>, quorate::Error> {
+        // The request for the progress would create that topic.
+        let coordinators = self.target.topic(&TopicName::consumer_groups()).await;
+        if coordinators.is_err_and(|error| error.code() == Some(ErrorCode::UnknownTopic)) {
+            return Ok(None);
+        }
         let stored = self.mirrors().progress(topic, Vec::new()).await?.partitions;
         Ok(stored.first().and_then(|first| first.source.as_deref()).map(SourceId::parse))
     }

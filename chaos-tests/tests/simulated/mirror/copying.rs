@@ -179,4 +179,9 @@ async fn a_dry_run_names_topics_groups_and_obstacles_and_changes_nothing() {
     }
     assert_eq!((preview.topics[2].offset_count, preview.groups), (Some(5), vec!["billing".parse().unwrap()]));
     assert!(setup.client.topics().await.unwrap().iter().all(|topic| topic.name.is_system()));
+
+    let config = quorate::TopicConfig { replication_factor: 1, ..Default::default() };
+    setup.client.create_topic(&name("orders"), config).await.unwrap();
+    assert_eq!(setup.mirror().preview().await.unwrap().topics[0].action, "blocked");
+    assert!(setup.client.topic(&quorate::TopicName::consumer_groups()).await.is_err());
 }
