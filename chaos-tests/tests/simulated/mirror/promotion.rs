@@ -198,3 +198,16 @@ async fn a_forced_promotion_needs_no_source_and_a_later_one_names_the_stranded_o
     let error = setup.promote_while(|| {}).await.unwrap_err().to_string();
     assert!(error.contains("0 to 4 in partition 0 of orders (whose log has changed"), "{error}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_whose_offset_is_beyond_the_end_is_not_said_to_continue_where_it_stopped() {
+    let setup = Setup::new(1).await;
+    setup.source().append(&records(0..3));
+    setup.kafka.commit_offset("billing", "orders", 0, 3, "");
+    setup.kafka.commit_offset("ahead", "orders", 0, 4, "");
+    let _copier = setup.copier();
+    setup.wait_for_copy().await;
+    let promoted = setup.promote_while(|| {}).await.unwrap();
+    assert_eq!(promoted.groups, ["billing".parse().unwrap()]);
+    assert_eq!(promoted.groups_beyond_end, ["ahead".parse().unwrap()]);
+}

@@ -35,6 +35,8 @@ pub struct Promoted {
     pub promoted_earlier: Vec<TopicName>,
     /// The groups that continue where they stopped in the source.
     pub groups: Vec<Name>,
+    /// The groups with an offset beyond the end of a partition. They continue at that end.
+    pub groups_beyond_end: Vec<Name>,
     /// The groups that keep offsets which they have committed in this cluster.
     pub local_groups: Vec<Name>,
 }
@@ -113,8 +115,8 @@ impl Mirror {
         let mut local_groups = self.copy_final_offsets(&candidates, &before).await?;
         local_groups.extend(uncopied.local);
         promoted.local_groups = local_groups.into_iter().collect();
-        promoted.groups =
-            before.groups.offsets.keys().filter(|group| !promoted.local_groups.contains(group)).cloned().collect();
+        let copied = before.groups.offsets.keys().filter(|group| !promoted.local_groups.contains(group)).cloned();
+        (promoted.groups_beyond_end, promoted.groups) = copied.partition(|group| before.is_beyond_end(group));
 
         let promotion = |(mirror, _): &(MirrorInfo, _)| MirrorPromotion {
             topic: mirror.id,

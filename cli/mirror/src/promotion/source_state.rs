@@ -35,6 +35,15 @@ impl SourceState {
         Ok(Self { ends, groups })
     }
 
+    /// Returns true if a group has an offset beyond the end of a partition.
+    pub(super) fn is_beyond_end(&self, group: &Name) -> bool {
+        self.groups.offsets.get(group).into_iter().flatten().any(|committed| {
+            let partition = committed.topic.parse().map(|topic| SourcePartition { topic, index: committed.partition });
+            let bounds = partition.ok().and_then(|partition| self.ends.get(&partition));
+            bounds.is_some_and(|bounds| committed.offset > bounds.high_watermark)
+        })
+    }
+
     /// Checks that no application is known to use the topics.
     pub(super) async fn check_unused(&self, mirror: &Mirror) -> Result<(), MirrorError> {
         let open = self.ends.iter().filter(|(_, bounds)| bounds.last_stable < bounds.high_watermark);

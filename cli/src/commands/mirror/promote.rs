@@ -47,6 +47,8 @@ struct PromotedView {
     promoted_earlier: Vec<String>,
     /// The groups that continue where they stopped in the source.
     groups: Vec<String>,
+    /// The groups with an offset beyond the end of a partition. They continue at that end.
+    groups_beyond_end: Vec<String>,
     /// The groups that keep offsets which they have committed in this cluster.
     local_groups: Vec<String>,
 }
@@ -117,6 +119,7 @@ pub(super) async fn run(context: &Context, args: PromoteArgs) -> Result<(), Fail
         topics: names(&promoted.topics),
         promoted_earlier: names(&promoted.promoted_earlier),
         groups: names(&promoted.groups),
+        groups_beyond_end: names(&promoted.groups_beyond_end),
         local_groups: names(&promoted.local_groups),
     })
 }
@@ -141,6 +144,7 @@ impl View for PromotedView {
             ("promoted", &self.topics),
             ("already writable", &self.promoted_earlier),
             ("groups that continue where they stopped", &self.groups),
+            ("groups with an offset beyond the end, which continue at the end", &self.groups_beyond_end),
             ("groups that keep their own offsets", &self.local_groups),
         ];
         let lines = lines.iter().filter(|(_, names)| !names.is_empty());
