@@ -111,6 +111,7 @@ impl Mirror {
         // A missing permission is reported below.
         if !mirrors.is_empty()
             && groups.check_complete().is_ok()
+            && !self.lacks_coordinators().await
             && let Ok(uncopied) = self.uncopied_groups(&mirrors, &groups).await
         {
             preview.warnings.extend(uncopied.check_originals().err());
@@ -130,6 +131,9 @@ impl Mirror {
             TargetTopic::Ordinary(_) => Err(NOT_A_MIRROR.to_owned()),
             TargetTopic::Mirror(mirror) => {
                 check_partition_count(topic.original()?)?;
+                if self.lacks_coordinators().await {
+                    return Ok("continue");
+                }
                 let progress = self.mirrors().progress(mirror.id, Vec::new()).await.unwrap_or_default();
                 let ended = progress.partitions.iter().find_map(|progress| progress.final_problem());
                 ended.map_or(Ok("continue"), |problem| Err(problem.message.clone()))

@@ -1,6 +1,9 @@
 //! Compares the selected topics of both clusters, and changes a mirror to match its source.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    future::ready,
+};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate::{
@@ -172,22 +175,23 @@ impl Mirror {
             return Ok(TargetTopic::Promoted(topic));
         }
         // A restored topic has no progress.
-        for index in 0..topic.config.partitions {
-            match self.mirrors().position(PartitionId { topic: topic.id, index }).await {
-                Ok(position) if position.mirrored_end_offset > 0 => return Ok(TargetTopic::Promoted(topic)),
-                Ok(_) => {}
-                // The other topics do not depend on this one.
-                Err(_) => break,
-            }
-        }
-        Ok(TargetTopic::Ordinary(topic))
+        let id = topic.id;
+        let position = |index| async move { self.mirrors().position(PartitionId { topic: id, index }).await };
+        let positions = stream::iter(0..topic.config.partitions).map(position).buffer_unordered(REQUESTS_IN_FLIGHT_MAX);
+        let was_mirrored = positions.try_any(|position| ready(position.mirrored_end_offset > 0)).await;
+        // A failure must not hold back the other topics.
+        Ok(if was_mirrored.unwrap_or(false) { TargetTopic::Promoted(topic) } else { TargetTopic::Ordinary(topic) })
+    }
+
+    /// Returns true if the target has no topic of the coordinators yet. Any request to one would create it.
+    pub(crate) async fn lacks_coordinators(&self) -> bool {
+        let found = self.target.topic(&TopicName::consumer_groups()).await;
+        found.is_err_and(|error| error.code() == Some(ErrorCode::UnknownTopic))
     }
 
     /// Returns the source of a topic that was a mirror, if it is known.
     pub(crate) async fn former_source(&self, topic: TopicId) -> Result<Option<SourceId>, quorate::Error> {
-        // The request for the progress would create that topic.
-        let coordinators = self.target.topic(&TopicName::consumer_groups()).await;
-        if coordinators.is_err_and(|error| error.code() == Some(ErrorCode::UnknownTopic)) {
+        if self.lacks_coordinators().await {
             return Ok(None);
         }
         let stored = self.mirrors().progress(topic, Vec::new()).await?.partitions;

@@ -7,12 +7,12 @@ use quorate::{
     PartitionId, PartitionIndex, TopicId, TopicName,
     mirror::{MirrorInfo, MirrorProgress},
 };
-use tokio::task::JoinSet;
+use tokio::{task::JoinSet, time::Instant};
 
 use crate::{
     groups::Destination,
     identity::SourceId,
-    partition::{PartitionTask, Progress, Shared, SharedLookup, TopicRules},
+    partition::{Lookups, PartitionTask, Progress, Shared, TopicRules},
 };
 
 /// A mirror and the tasks of its partitions, which end when it is dropped.
@@ -21,7 +21,7 @@ pub(super) struct Followed {
     name: TopicName,
     source_id: SourceId,
     pub(super) rules: Arc<Mutex<TopicRules>>,
-    lookup: Arc<SharedLookup>,
+    lookups: Arc<Lookups>,
     pub(super) partitions: Vec<Arc<Mutex<Progress>>>,
     tasks: JoinSet<()>,
 }
@@ -33,7 +33,7 @@ impl Followed {
             name: mirror.name.clone(),
             source_id: SourceId::of(&mirror.options),
             rules: Arc::default(),
-            lookup: Arc::default(),
+            lookups: Arc::default(),
             partitions: Vec::new(),
             tasks: JoinSet::new(),
         }
@@ -50,7 +50,7 @@ impl Followed {
                 partition: PartitionId { topic: self.id, index },
                 source_id: self.source_id.clone(),
                 rules: self.rules.clone(),
-                lookup: self.lookup.clone(),
+                lookups: self.lookups.clone(),
                 progress,
             };
             self.tasks.spawn(task.run());
@@ -62,9 +62,9 @@ impl Followed {
     }
 
     /// Takes over what other copiers have found.
-    pub(super) fn learn(&self, stored: &[MirrorProgress]) {
+    pub(super) fn learn(&self, stored: &[MirrorProgress], requested_at: Instant) {
         for (progress, stored) in self.partitions.iter().zip(stored) {
-            progress.lock().learn(stored);
+            progress.lock().learn(stored, requested_at);
         }
     }
 

@@ -98,10 +98,13 @@ impl Copier<'_> {
             let state = if is_stopped { "stopped" } else { "waiting" };
             warnings.push(format!("topic {name}, {noun} {}: {state}: {message}", listed(partitions)));
         }
+        let requested_at = Instant::now();
         match self.mirror.mirrors().progress(id, reports).await {
             Ok(stored) => {
                 let followed = self.followed.lock();
-                followed.get(&name).filter(|topic| topic.id == id).inspect(|topic| topic.learn(&stored.partitions));
+                if let Some(topic) = followed.get(&name).filter(|topic| topic.id == id) {
+                    topic.learn(&stored.partitions, requested_at);
+                }
             }
             Err(error) if error.is_retryable() => {}
             Err(error) => warnings.push(format!("topic {name}: {error}")),

@@ -14,7 +14,7 @@ use crate::{
     MirrorError, NO_MATCH,
     error::listed,
     identity::SourceId,
-    partition::TopicRules,
+    partition::{TombstoneRetention, TopicRules},
     survey::{NOT_A_MIRROR, SourceTopic, Surveyed, TargetTopic, check_partition_count},
     time::now_ms,
 };
@@ -183,8 +183,9 @@ impl Copier<'_> {
             ));
         }
         let obstacle = self.add_partitions(mirror, source, applied).await.err();
-        let tombstone_retention = source.configs.tombstone_retention();
-        TopicRules { follows_retention, tombstone_retention, read_at_ms: source.read_at_ms, obstacle }
+        let tombstone_retention =
+            TombstoneRetention { duration: source.configs.tombstone_retention(), read_at_ms: source.read_at_ms };
+        TopicRules { follows_retention, tombstone_retention, obstacle }
     }
 
     async fn add_partitions(
@@ -230,7 +231,7 @@ impl Copier<'_> {
         // A new partition would count as stale until its first report.
         let begun = |index| MirrorProgress {
             advanced_at_ms: Some(now_ms()),
-            tombstone_retention: rules.tombstone_retention,
+            tombstone_retention: rules.tombstone_retention.duration,
             source: (index == 0).then(|| SourceId::of(&mirror.options).to_string()),
             ..MirrorProgress::default()
         };

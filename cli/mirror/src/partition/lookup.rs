@@ -1,38 +1,43 @@
-//! The lookup of a topic's stored progress. Each response has all partitions, so they share it.
+//! The lookups that concern a whole topic, and that its partitions therefore share.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use quorate::{PartitionIndex, mirror::MirrorProgress};
+use quorate::mirror::MirrorProgress;
 use tokio::{sync::Mutex, time::Instant};
 
-use super::Interruption;
+use super::{Interruption, TombstoneRetention};
 
-/// The last lookup of the progress of one topic.
+/// The last lookups of one topic.
 #[derive(Default)]
-pub(crate) struct SharedLookup(Mutex<Option<Lookup>>);
-
-struct Lookup {
-    sent_at: Instant,
-    result: Result<Vec<MirrorProgress>, Interruption>,
+pub(crate) struct Lookups {
+    /// The progress of all partitions, as the target stores it.
+    pub(super) progress: SharedLookup<Arc<[MirrorProgress]>>,
+    pub(super) retention: SharedLookup<TombstoneRetention>,
 }
 
-impl SharedLookup {
-    /// Returns the progress of a partition from a request that was sent less than `age_max` before this call, or sends
-    /// `request`. A failure is shared, too, so no caller waits for more than two requests.
+#[derive(Default)]
+pub(super) struct SharedLookup<T>(Mutex<Option<Lookup<T>>>);
+
+struct Lookup<T> {
+    sent_at: Instant,
+    result: Result<T, Interruption>,
+}
+
+impl<T: Clone> SharedLookup<T> {
+    /// Returns the result of a request that was sent less than `age_max` before this call, or sends `request`. A
+    /// failure is shared, too, so no caller waits for more than two requests.
     pub(super) async fn get(
         &self,
-        index: PartitionIndex,
         age_max: Duration,
-        request: impl Future<Output = Result<Vec<MirrorProgress>, Interruption>>,
-    ) -> Result<MirrorProgress, Interruption> {
+        request: impl Future<Output = Result<T, Interruption>>,
+    ) -> Result<T, Interruption> {
         let called_at = Instant::now();
         let mut last = self.0.lock().await;
         let lookup = match last.take().filter(|lookup| lookup.sent_at + age_max > called_at) {
             Some(lookup) => lookup,
             None => Lookup { sent_at: Instant::now(), result: request.await },
         };
-        let partitions = last.insert(lookup).result.as_ref().map_err(Interruption::clone)?;
-        Ok(partitions.get(index as usize).cloned().unwrap_or_default())
+        last.insert(lookup).result.clone()
     }
 }
 
@@ -52,14 +57,11 @@ mod tests {
             let request = || async {
                 requests.set(requests.get() + 1);
                 tokio::time::sleep(Duration::from_millis(1)).await;
-                let partitions = (0..100).map(|end_offset| MirrorProgress { end_offset, ..MirrorProgress::default() });
-                if is_failing { Err(Interruption::Conflict) } else { Ok(partitions.collect()) }
+                if is_failing { Err(Interruption::Conflict) } else { Ok(requests.get()) }
             };
             for (seconds, expected_requests) in [(3_600, 1), (0, 3), (3_600, 3)] {
-                let age_max = Duration::from_secs(seconds);
-                let found = join_all((0..100).map(|index| lookup.get(index, age_max, request()))).await;
-                let ends = found.into_iter().map(|progress| progress.ok().map(|progress| progress.end_offset));
-                assert!(ends.eq((0..100).map(|end| (!is_failing).then_some(end))));
+                let mut found = join_all((0..100).map(|_| lookup.get(Duration::from_secs(seconds), request()))).await;
+                assert_eq!(found.pop().and_then(Result::ok), (!is_failing).then_some(expected_requests));
                 assert_eq!(requests.get(), expected_requests);
             }
         }

@@ -4,7 +4,7 @@
 //! * `continuity.rs` checks first that the source still has the log that was copied.
 //! * `ranges.rs` turns a fetch into appends, and decides which offsets are skipped.
 //! * `progress.rs` tracks how far the copy is.
-//! * `lookup.rs` reads what other copiers have reported.
+//! * `lookup.rs` shares lookups between the partitions of a topic.
 
 mod continuity;
 mod interruption;
@@ -15,6 +15,6 @@ mod task;
 
 pub(crate) use continuity::{check_continuity, shortened_to};
 pub(crate) use interruption::Interruption;
-pub(crate) use lookup::SharedLookup;
-pub(crate) use progress::Progress;
+pub(crate) use lookup::Lookups;
+pub(crate) use progress::{Progress, TombstoneRetention};
 pub(crate) use task::{PartitionTask, Shared, TopicRules};

@@ -5,8 +5,6 @@ use std::time::Duration;
 use quorate::mirror::{MirrorProblem, MirrorProgress, Severity};
 use tokio::time::Instant;
 
-use super::TopicRules;
-
 /// The time without a look at the stored progress after which other copiers may know more. Reports are more frequent.
 const OUTDATED_AFTER: Duration = Duration::from_secs(15);
 
@@ -17,6 +15,15 @@ pub(super) struct Observation {
     pub(super) high_watermark: u64,
     /// A time at which the source had no more, in milliseconds since the Unix epoch.
     pub(super) at_ms: i64,
+}
+
+/// The time for which the source keeps a tombstone.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct TombstoneRetention {
+    /// `None` if the source does not compact the topic.
+    pub(crate) duration: Option<Duration>,
+    /// A time at which the source already had this setting.
+    pub(crate) read_at_ms: i64,
 }
 
 /// The progress of one partition.
@@ -30,7 +37,7 @@ pub(crate) struct Progress {
     awaited: Option<Observation>,
     /// The time of the last look at the stored progress.
     learned_at: Option<Instant>,
-    /// A time by which another copier had seen a shorter tombstone retention than this one knew.
+    /// A time by which the last reduction of the tombstone retention had been seen.
     shortened_by_ms: Option<i64>,
 }
 
@@ -40,12 +47,12 @@ impl Progress {
         Self { report: stored, learned_at: Some(Instant::now()), ..Self::default() }
     }
 
-    /// Takes over what other copiers have reported.
-    pub(crate) fn learn(&mut self, stored: &MirrorProgress) {
+    /// Takes over what other copiers have reported, from a request that was made at `requested_at`.
+    pub(crate) fn learn(&mut self, stored: &MirrorProgress, requested_at: Instant) {
         if stored.final_problem().is_some() {
             self.interrupt(stored.problem.clone());
         }
-        self.learned_at = Some(Instant::now());
+        self.learned_at = self.learned_at.max(Some(requested_at));
         if stored.advanced_at_ms > self.report.advanced_at_ms {
             if self.is_shorter(stored.tombstone_retention) {
                 self.shortened_by_ms = stored.advanced_at_ms;
@@ -76,11 +83,14 @@ impl Progress {
 
     /// Takes over the tombstone retention of the source. A longer one does not count if it may have come too late, or
     /// may have been read before the shorter one.
-    pub(super) fn follow(&mut self, rules: &TopicRules, first_read_ms: Option<i64>) {
-        let is_newer = Some(rules.read_at_ms) > self.shortened_by_ms;
-        if self.is_shorter(rules.tombstone_retention) || is_newer && self.is_in_time(first_read_ms, rules.read_at_ms) {
-            self.report.tombstone_retention = rules.tombstone_retention;
+    pub(super) fn follow(&mut self, retention: TombstoneRetention, first_read_ms: Option<i64>) {
+        let TombstoneRetention { duration, read_at_ms } = retention;
+        if self.is_shorter(duration) {
+            self.shortened_by_ms = Some(read_at_ms);
+        } else if Some(read_at_ms) <= self.shortened_by_ms || !self.is_in_time(first_read_ms, read_at_ms) {
+            return;
         }
+        self.report.tombstone_retention = duration;
     }
 
     fn is_shorter(&self, retention: Option<Duration>) -> bool {
@@ -167,21 +177,18 @@ mod tests {
 
     #[test]
     fn a_longer_tombstone_retention_counts_if_it_is_seen_in_time_or_once_the_copy_has_caught_up() {
-        let rules = |ms: Option<u64>, read_at_ms| TopicRules {
-            tombstone_retention: ms.map(Duration::from_millis),
-            read_at_ms,
-            ..TopicRules::default()
-        };
+        let rules =
+            |ms: Option<u64>, read_at_ms| TombstoneRetention { duration: ms.map(Duration::from_millis), read_at_ms };
         for longer in [Some(1_000), None] {
             for (read_at_ms, counts) in [(10, true), (11, false)] {
                 let mut progress = Progress::default();
-                progress.follow(&rules(Some(10), 0), Some(0));
-                progress.follow(&rules(longer, read_at_ms), Some(0));
+                progress.follow(rules(Some(10), 0), Some(0));
+                progress.follow(rules(longer, read_at_ms), Some(0));
                 assert_eq!(progress.is_in_time(Some(0), 100), counts);
                 progress.advance(1, Observation { last_stable: 1, high_watermark: 1, at_ms: 20 }, 20);
-                progress.follow(&rules(longer, read_at_ms), Some(0));
+                progress.follow(rules(longer, read_at_ms), Some(0));
                 assert!(progress.is_in_time(Some(0), 100));
-                progress.follow(&rules(Some(10), 500), Some(0));
+                progress.follow(rules(Some(10), 500), Some(0));
                 assert!(!progress.is_in_time(Some(0), 100));
             }
         }
@@ -196,7 +203,7 @@ mod tests {
         };
         for (stored, expected) in [(report(1, 6), 1), (report(9, 6), 9), (report(9, 5), 5)] {
             let mut progress = Progress::resume(report(5, 5));
-            progress.learn(&stored);
+            progress.learn(&stored, Instant::now());
             assert_eq!(progress.report.tombstone_retention, Some(Duration::from_secs(expected)));
         }
     }

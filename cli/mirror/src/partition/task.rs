@@ -25,12 +25,13 @@ use tokio::{
 };
 
 use super::{
-    Interruption, Progress, SharedLookup, check_continuity,
+    Interruption, Lookups, Progress, TombstoneRetention, check_continuity,
     progress::Observation,
     ranges::{NextRange, Ranges},
 };
 use crate::{
     Event,
+    configs::SourceConfigs,
     identity::SourceId,
     time::{now_ms, unix_ms},
 };
@@ -55,9 +56,7 @@ const TURN_WAIT_MAX: Duration = Duration::from_secs(600);
 /// The time for which a source may be behind the copy before that counts as a loss.
 const BEHIND_MAX: Duration = Duration::from_secs(30);
 
-/// The age up to which the configs of the source show how long it keeps tombstones. Surveys are more frequent.
-const RULES_AGE_MAX_MS: i64 = 60_000;
-/// The age up to which a lookup of the stored progress can replace the response to a report.
+/// The age up to which a partition uses the result of an earlier lookup.
 const LOOKUP_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// What the tasks of all partitions share.
@@ -81,10 +80,7 @@ impl Shared {
 pub(crate) struct TopicRules {
     /// True if the mirror deletes what the source deletes.
     pub(crate) follows_retention: bool,
-    /// The time for which the source keeps a tombstone, if it compacts the topic.
-    pub(crate) tombstone_retention: Option<Duration>,
-    /// A time at which the source already had these settings.
-    pub(crate) read_at_ms: i64,
+    pub(crate) tombstone_retention: TombstoneRetention,
     /// The reason why no partition may be copied.
     pub(crate) obstacle: Option<String>,
 }
@@ -96,7 +92,7 @@ pub(crate) struct PartitionTask {
     pub(crate) partition: PartitionId,
     pub(crate) source_id: SourceId,
     pub(crate) rules: Arc<Mutex<TopicRules>>,
-    pub(crate) lookup: Arc<SharedLookup>,
+    pub(crate) lookups: Arc<Lookups>,
     pub(crate) progress: Arc<Mutex<Progress>>,
 }
 
@@ -146,7 +142,7 @@ impl PartitionTask {
         let Shared { source, target, .. } = &*self.shared;
         let rules = self.rules()?;
         let position = target.position(self.partition).await?;
-        self.progress.lock().follow(&rules, position.first_arrival_ms);
+        self.progress.lock().follow(rules.tombstone_retention, position.first_arrival_ms);
         if position.mirrored_end_offset < position.end_offset {
             return Err(Interruption::new(Severity::Stopped, "the topic was promoted, and has records of its own"));
         }
@@ -213,11 +209,8 @@ impl PartitionTask {
         let rules = self.rules()?;
         let Fetched { last_stable, high_watermark, log_start, .. } = *fetched;
         let seen = Observation { last_stable, high_watermark, at_ms: unix_ms(fetched.requested_at) };
-        if self.progress.lock().may_have_missed_retention() {
-            let stored = self.stored_progress(LOOKUP_AGE_MAX).await?;
-            self.progress.lock().learn(&stored);
-        }
-        self.progress.lock().follow(&rules, copied.first_read_ms);
+        self.learn_if_outdated().await?;
+        self.progress.lock().follow(rules.tombstone_retention, copied.first_read_ms);
         self.progress.lock().report.source_end_offset = high_watermark;
         let mut ranges = Ranges::new(fetched.batches.clone(), &fetched.aborted);
         // Splitting may need more memory than the fetch has.
@@ -226,12 +219,13 @@ impl PartitionTask {
             let _memory = self.shared.append_memory.acquire_many(bytes_max as u32).await;
             let NextRange { range, removed_from } = ranges.next(copied.end_offset, bytes_max)?;
             if let Some(offset) = removed_from {
-                self.check_tombstones(copied, offset, &rules).await?;
+                self.check_tombstones(copied, offset).await?;
             }
             let has_records = !range.batches.is_empty();
             let log_start_offset = log_start.min(copied.end_offset);
             self.append(copied, CopiedRange { log_start_offset, ..range }).await?;
             copied.first_read_ms = copied.first_read_ms.or(has_records.then_some(seen.at_ms));
+            self.learn_if_outdated().await?;
             self.progress.lock().advance(copied.end_offset, seen, now_ms());
             bytes_max = (2 * bytes_max).min(APPEND_BYTES_MAX);
         }
@@ -262,31 +256,31 @@ impl PartitionTask {
     }
 
     /// Checks that the source cannot have removed a tombstone at `offset` or later whose key has a copied record.
-    async fn check_tombstones(&self, copied: &Copied, offset: u64, rules: &TopicRules) -> Result<(), Interruption> {
-        let read_ms = now_ms();
-        if copied.first_read_ms.is_some() && read_ms.saturating_sub(rules.read_at_ms) > RULES_AGE_MAX_MS {
-            let message = "the source has a gap in its offsets, and its configs have not been read for a minute; \
-                           check that both clusters respond";
-            return Err(Interruption::new(Severity::Transient, message));
+    async fn check_tombstones(&self, copied: &Copied, offset: u64) -> Result<(), Interruption> {
+        if copied.first_read_ms.is_none() {
+            return Ok(());
         }
+        let read_ms = now_ms();
+        // The last survey may be from before a pause or an outage.
+        let current = self.lookups.retention.get(LOOKUP_AGE_MAX, self.read_retention()).await?;
+        self.progress.lock().follow(current, copied.first_read_ms);
         if self.progress.lock().is_in_time(copied.first_read_ms, read_ms) {
             return Ok(());
         }
         // Another copier may have kept up meanwhile.
-        let stored = self.stored_progress(Duration::ZERO).await?;
+        let stored = self.learn(Duration::ZERO).await?;
         if self.shared.target.position(self.partition).await?.end_offset != copied.end_offset {
             return Err(Interruption::Conflict);
         }
         let mut progress = self.progress.lock();
-        progress.learn(&stored);
-        progress.follow(rules, copied.first_read_ms);
+        progress.follow(current, copied.first_read_ms);
         if progress.is_in_time(copied.first_read_ms, read_ms) {
             return Ok(());
         }
         // Only the newest report changes the lag.
         progress.report.advanced_at_ms = progress.report.advanced_at_ms.max(stored.advanced_at_ms);
         let retention = progress.report.tombstone_retention;
-        let remedy = match retention == rules.tombstone_retention {
+        let remedy = match retention == current.duration {
             true => "raise that config in the source, and",
             false => "no copier has seen a longer retention in time, so",
         };
@@ -301,9 +295,31 @@ impl PartitionTask {
         ))
     }
 
-    async fn stored_progress(&self, age_max: Duration) -> Result<MirrorProgress, Interruption> {
-        let request = async { Ok(self.shared.target.progress(self.partition.topic, Vec::new()).await?.partitions) };
-        self.lookup.get(self.partition.index, age_max, request).await
+    async fn read_retention(&self) -> Result<TombstoneRetention, Interruption> {
+        let name = self.name.to_string();
+        let configs = self.shared.source.configs(std::slice::from_ref(&name)).await?.remove(&name);
+        let omitted = || Interruption::new(Severity::Transient, "the source has not returned the topic's configs");
+        let configs = SourceConfigs::new(&configs.ok_or_else(omitted)??);
+        Ok(TombstoneRetention { duration: configs.tombstone_retention(), read_at_ms: now_ms() })
+    }
+
+    /// Must precede each advance, after which this copier's report replaces those of others.
+    async fn learn_if_outdated(&self) -> Result<(), Interruption> {
+        if self.progress.lock().may_have_missed_retention() {
+            self.learn(LOOKUP_AGE_MAX).await?;
+        }
+        Ok(())
+    }
+
+    /// Takes over what other copiers have reported, and returns it.
+    async fn learn(&self, age_max: Duration) -> Result<MirrorProgress, Interruption> {
+        let requested_at = Instant::now();
+        let target = &self.shared.target;
+        let request = async { Ok(target.progress(self.partition.topic, Vec::new()).await?.partitions.into()) };
+        let partitions = self.lookups.progress.get(age_max, request).await?;
+        let stored = partitions.get(self.partition.index as usize).cloned().unwrap_or_default();
+        self.progress.lock().learn(&stored, requested_at);
+        Ok(stored)
     }
 
     async fn append(&self, copied: &mut Copied, range: CopiedRange) -> Result<(), Interruption> {
