@@ -46,6 +46,8 @@ const RULES: &[(&str, Mode)] = &[
     ("chaos-tests/tests/simulated erasure::a_deleted_value_leaves_all", Punctual),
     // A late wake-up can make a second node look paused, and the others then rightly replace its leaders.
     ("chaos-tests/tests/simulated paused_node::a_pause_of_one_node", Punctual),
+    // Late wake-ups extend the timeout of a leadership transfer, and the lagging node catches up meanwhile.
+    ("chaos-tests/tests/simulated drain::a_drain_goes_past_what_lags", Punctual),
     // These compare the clock with injected delays.
     ("chaos-tests/src proxy::tests::delay_adds", Punctual),
     ("log-engine/faults/tests/disk errors::a_slow_disk", Punctual),
