@@ -58,12 +58,22 @@ impl Run {
             self.compare_key(key).await;
         }
         self.compare_arrivals().await;
-        let (_, page) = self.get(&format!("/console/topics/{}", self.topic.name)).await;
-        assert!(
-            log.entries.iter().filter_map(|entry| entry.value.as_ref()).all(|value| page.contains(value)),
-            "{page}"
-        );
+        self.compare_console().await;
         self.sdk.drain_node(node, false).await.unwrap();
+    }
+
+    /// A page that reaches its time limit links to the older records.
+    async fn compare_console(&self) {
+        const PAGES_MAX: usize = 10;
+        let mut pages = vec![self.get(&format!("/console/topics/{}", self.topic.name)).await.1];
+        while let Some((_, link)) = pages.last().unwrap().split_once(r#"id="more""#) {
+            assert!(pages.len() < PAGES_MAX, "{pages:?}");
+            let address = link.split_once(r#"href=""#).unwrap().1.split_once('"').unwrap().0.replace("&amp;", "&");
+            pages.push(self.get(&address).await.1);
+        }
+        let pages = pages.concat();
+        let mut values = self.logs[0].entries.iter().filter_map(|entry| entry.value.as_ref());
+        assert!(values.all(|value| pages.contains(value)), "{pages}");
     }
 
     /// A lookup by arrival may find the start of the gap before a record.
