@@ -103,10 +103,17 @@ async fn a_node_that_cannot_serve_clients_says_so_wherever_it_is_asked() {
     // No client handshake arrives on these connections. They count until the node closes them.
     let address = cluster.nodes[1].client_address();
     let mut held = Vec::new();
-    for _ in 0..2 * CONNECTIONS_MAX {
-        held.push(TcpStream::connect(&address).await.unwrap());
-    }
-    let refusing = until_told(&client, 2, "client_connections_full").await;
+    // A connection of an earlier command may close only after the last of these was rejected, so they keep coming.
+    let hold = async {
+        loop {
+            held.push(TcpStream::connect(&address).await.unwrap());
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    let refusing = tokio::select! {
+        refusing = until_told(&client, 2, "client_connections_full") => refusing,
+        () = hold => unreachable!(),
+    };
     assert!(refusing.message.contains("limits.client_connections"), "{refusing:?}");
     drop(held);
     until_healthy(&cli).await;
