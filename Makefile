@@ -142,11 +142,12 @@ chaos-tests: librdkafka-path
 
 # Nodes are killed, paused and partitioned while producers and consumers run; the history is checked at the end.
 # In the second run, each fault lasts until the cluster has coped with it. Last, clients flood a healthy cluster.
+# The floods start quorate-node, which the optimized build of `make chaos-full-rate` lacks, so they always use the development build.
 SEED ?= 1
 chaos: chaos-tests
 	"$(CHAOS)" run --profile quick --transactions --key-streams --archive --seed $(SEED)
 	"$(CHAOS)" run --seconds 10 --nemesis kill --nodes 4 --lasting --seed $(SEED)
-	"$(CHAOS)" flood --clients 10 --partitions 100 --seconds 5
+	"$(BIN)/quorate-chaos" flood --clients 10 --partitions 100 --seconds 5
 
 lint-scripts:
 	@scripts/build/lint.sh "$(TARGET)"
