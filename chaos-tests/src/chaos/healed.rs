@@ -63,6 +63,7 @@ pub(super) async fn recovered(
 /// Waits until every partition has acknowledged some new writes, of this producer or of all. At least one of them must
 /// begin after this call, because an earlier one may have been committed long ago.
 pub(super) async fn writable(recorder: &Recorder, of: Option<u32>, within: Duration) -> Result<Duration, String> {
+    let _awaited = recorder.await_writes();
     let before = recorder.acknowledged(of);
     let began_ns = recorder.now_ns();
     let needed = if is_simulated() { 1 } else { WARM_WRITES };

@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Instant,
 };
 
@@ -17,6 +17,8 @@ const ENTRIES_MAX: usize = 40_000_000;
 pub struct Recorder {
     began: Instant,
     history: Mutex<History>,
+    /// Cloned by each check that waits for writes.
+    waiters: Arc<()>,
 }
 
 /// A handle to an operation in progress.
@@ -57,7 +59,7 @@ impl Recorder {
     /// An empty history that begins now.
     #[must_use]
     pub fn new() -> Self {
-        Self { began: Instant::now(), history: Mutex::default() }
+        Self { began: Instant::now(), history: Mutex::default(), waiters: Arc::default() }
     }
 
     /// Nanoseconds since the history began.
@@ -98,6 +100,17 @@ impl Recorder {
     pub fn give_up(&self, process: u32) {
         let now_ns = self.now_ns();
         self.history().give_up(now_ns, |operation| operation.process == process);
+    }
+
+    /// Tells the producers that a check needs writes to every partition, until the returned guard is dropped.
+    #[must_use]
+    pub(crate) fn await_writes(&self) -> impl Send + use<> {
+        Arc::clone(&self.waiters)
+    }
+
+    /// Returns true while a guard of [`Self::await_writes`] exists.
+    pub(crate) fn are_writes_awaited(&self) -> bool {
+        Arc::strong_count(&self.waiters) > 1
     }
 
     /// The acknowledged sends so far, by partition: those of one process, or of all.

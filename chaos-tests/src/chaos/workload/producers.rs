@@ -165,7 +165,7 @@ async fn produce(mut process: Process, producers: Vec<Producer>, delivery_timeou
             _ = process.stopped.changed() => break,
         }
         while deliveries.try_join_next().is_some() {}
-        let Some(permit) = window.try_acquire(partition) else { continue };
+        let Some(permit) = window.try_acquire(partition, &process.recorder) else { continue };
         for _ in 0..=random.below(burst_max) {
             let value = match load {
                 Load::Mixed(_) => Value { process: process.number, number },

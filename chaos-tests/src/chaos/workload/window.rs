@@ -6,7 +6,7 @@ use quorate_cluster_config::UNOPTIMIZED_NOTICE;
 use quorate_testing::simulation::is_simulated;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::history::PartitionKey;
+use crate::history::{PartitionKey, Recorder};
 
 /// The fastest producers return to a partition every 0.8 s, so they slow down before the latency reaches the 3 s at
 /// which other requests time out.
@@ -15,6 +15,7 @@ const DEVELOPMENT_BURSTS_MAX: usize = 3;
 const OPTIMIZED_BURSTS_MAX: usize = 500;
 
 /// On a slow machine, other producers leave this partition to the conditional writers, which could otherwise never win.
+/// They write to it while a check waits for writes, or that check would report a hang.
 pub(super) const CALM: PartitionKey = PartitionKey { topic: 0, index: 3 };
 
 /// The permit of a burst. Each of its records holds a clone until it has an outcome.
@@ -39,8 +40,8 @@ impl Window {
     }
 
     /// Returns a permit, or `None` if the burst must be skipped.
-    pub(super) fn try_acquire(&mut self, partition: PartitionKey) -> Option<Permit> {
-        if partition == CALM && self.outstanding() >= self.bursts_max {
+    pub(super) fn try_acquire(&mut self, partition: PartitionKey, recorder: &Recorder) -> Option<Permit> {
+        if partition == CALM && self.outstanding() >= self.bursts_max && !recorder.are_writes_awaited() {
             return None;
         }
         let permits = self.partitions.entry(partition).or_insert_with(|| Arc::new(Semaphore::new(self.bursts_max)));
@@ -54,18 +55,34 @@ impl Window {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
+    use crate::chaos::healed::writable;
 
     #[test]
     fn only_a_full_partition_and_the_calm_one_are_skipped_and_only_until_a_burst_ends() {
+        let recorder = Recorder::new();
         let mut window = Window { bursts_max: 1, ..Window::new() };
         let slow = PartitionKey { topic: 0, index: 0 };
-        let burst = window.try_acquire(slow);
-        assert!(burst.is_some() && window.try_acquire(slow).is_none());
-        assert!(window.try_acquire(PartitionKey { index: 1, ..slow }).is_some());
-        assert!(window.try_acquire(CALM).is_none());
+        let burst = window.try_acquire(slow, &recorder);
+        assert!(burst.is_some() && window.try_acquire(slow, &recorder).is_none());
+        assert!(window.try_acquire(PartitionKey { index: 1, ..slow }, &recorder).is_some());
+        assert!(window.try_acquire(CALM, &recorder).is_none());
         drop(burst);
-        assert!(window.try_acquire(CALM).is_some());
-        assert!(window.try_acquire(slow).is_some());
+        assert!(window.try_acquire(CALM, &recorder).is_some());
+        assert!(window.try_acquire(slow, &recorder).is_some());
+    }
+
+    #[tokio::test]
+    async fn a_producer_with_a_backlog_writes_to_the_calm_partition_while_a_check_waits_for_that() {
+        let recorder = Recorder::new();
+        let mut window = Window { bursts_max: 1, ..Window::new() };
+        let _backlog = window.try_acquire(PartitionKey { topic: 0, index: 0 }, &recorder);
+        let mut check = Box::pin(writable(&recorder, Some(0), Duration::from_secs(60)));
+        assert!(futures::poll!(&mut check).is_pending());
+        assert!(window.try_acquire(CALM, &recorder).is_some());
+        drop(check);
+        assert!(window.try_acquire(CALM, &recorder).is_none());
     }
 }

@@ -123,7 +123,7 @@ async fn produce(process: &mut Process, producer: &ThreadedProducer<Deliveries>)
         if let Some((_, why)) = producer.client().fatal_error() {
             return process.defects.add(format!("Kafka producer {} had a fatal error: {why}", process.number));
         }
-        let Some(permit) = window.try_acquire(partition) else { continue };
+        let Some(permit) = window.try_acquire(partition, &process.recorder) else { continue };
         for _ in 0..=random.below(BURST_MAX) {
             send(process, producer, partition, number, permit.clone());
             number += 1;
