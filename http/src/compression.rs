@@ -19,6 +19,7 @@ const SIZE_MIN: u64 = 1 << 10;
 
 /// Normalizes `Content-Encoding` for the decoder, which knows only one spelling of each name, and rejects an
 /// unsupported encoding with a regular problem document.
+#[allow(clippy::result_large_err, reason = "the request is larger than the error")]
 pub(crate) async fn check(mut request: Request) -> Result<Request, impl IntoResponse> {
     let encoding = match encoding(request.headers()) {
         Ok(encoding) => encoding,

@@ -47,7 +47,7 @@ class Item:
     def inner(self) -> Json:
         return tagged(self["inner"])[1]
 
-    def children(self, ids: list[int | None]) -> list["Item"]:
+    def children(self, ids: list[int | None]) -> list[Item]:
         """Returns the items with these IDs, without the private and hidden ones."""
         return [Item(self.crate, id, self.document) for id in ids if id is not None and str(id) in self.document["index"]]
 
@@ -64,6 +64,7 @@ class Workspace:
         # A crate that macros also use has a second artifact, with code. The one that is only checked takes precedence.
         libraries.sort(key=lambda library: library["filenames"][0].endswith(".rmeta"))
         self.artifacts = {library["package_id"]: library for library in libraries}
+        self.directories = sorted({Path(file).parent for library in libraries for file in library["filenames"]})
         self.variables = {m["package_id"]: dict(m["env"]) for m in messages if m["reason"] == "build-script-executed"}
         self.dependencies = {node["id"]: node["deps"] for node in metadata["resolve"]["nodes"]}
         members = [package for package in metadata["packages"] if package["source"] is None and package["id"] in self.artifacts]
@@ -93,7 +94,7 @@ class Workspace:
         artifact = self.artifacts[package["id"]]
         command = [os.environ.get("RUSTDOC", "rustdoc"), artifact["target"]["src_path"], f"--crate-name={crate}", "--crate-type=lib"]
         command += [f"--edition={package['edition']}", "--cap-lints=allow", "-Zunstable-options", "--output-format=json"]
-        command += [f"--out-dir={self.output}", f"-Ldependency={Path(artifact['filenames'][0]).parent}"]
+        command += [f"--out-dir={self.output}", *(f"-Ldependency={directory}" for directory in self.directories)]
         command += [f'--cfg=feature="{feature}"' for feature in artifact["features"]]
         for dependency in self.dependencies[package["id"]]:
             if dependency["pkg"] in self.artifacts:

@@ -236,8 +236,8 @@ impl ChaosCluster {
             Network::Loopback | Network::Memory => Way::Direct,
             _ => Way::Proxies(ports[2], ports[3]),
         };
-        let endpoint = |ports: &[u16]| Endpoint { client: ports[0], peer: ports[1], way: way(ports) };
-        Ok(free_ports(4 * count).chunks_exact(4).map(endpoint).collect())
+        let endpoint = |ports: &[u16; 4]| Endpoint { client: ports[0], peer: ports[1], way: way(ports) };
+        Ok(free_ports(4 * count).as_chunks().0.iter().map(endpoint).collect())
     }
 
     /// Applies rules to links until [`heal`](Self::heal) is called with the same fault number.

@@ -102,7 +102,7 @@ impl Workload {
 /// Sends to the partitions in turn. After a failure, a new producer continues, because the failed record may still be
 /// appended.
 async fn produce(client: Client, topic: TopicName, acknowledged: Acknowledgments) {
-    for writer in 0.. {
+    for writer in 0..=u32::MAX {
         tokio::time::sleep(PACE).await;
         let Ok(producer) = client.producer(&topic).delivery_timeout(DELIVERY_TIMEOUT).build().await else { continue };
         for (number, partition) in (0..).zip((0..PARTITIONS).cycle()) {

@@ -27,7 +27,7 @@ impl Seeds {
     /// Returns a list of one seed.
     #[must_use]
     pub fn one(seed: u64) -> Self {
-        Self(vec![seed..=seed])
+        Self(vec![RangeInclusive::new(seed, seed)])
     }
 }
 

@@ -41,7 +41,7 @@ impl Fixture {
     /// One seed for each of these secrets.
     fn seeds(&self, kind: NodeKind, secrets: &[Option<&Path>]) -> Vec<Node> {
         let ports = free_ports(2 * u16::try_from(secrets.len()).unwrap());
-        let ports: Vec<(u16, u16)> = ports.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect();
+        let ports: Vec<(u16, u16)> = ports.as_chunks().0.iter().map(|&[client, peer]| (client, peer)).collect();
         let seeds = ports.iter().map(|(_, peer)| format!("127.0.0.1:{peer}")).collect::<Vec<_>>().join(",");
         let seed = |(number, (ports, secret)): (usize, (&(u16, u16), &Option<&Path>))| {
             let directory = self.0.path().join(format!("node-{}", number + 1));

@@ -30,14 +30,15 @@ fn seeds() -> (TempDir, Vec<Node>) {
 fn seeds_of(kind: NodeKind, count: u16) -> (TempDir, Vec<Node>) {
     let place = tempfile::tempdir().unwrap();
     let ports = free_ports(3 * count);
-    let seeds: Vec<String> = ports.chunks_exact(3).map(|ports| format!("127.0.0.1:{}", ports[1])).collect();
-    let seed = |ports: &[u16]| {
+    let (ports, _) = ports.as_chunks();
+    let seeds: Vec<String> = ports.iter().map(|ports: &[u16; 3]| format!("127.0.0.1:{}", ports[1])).collect();
+    let seed = |ports: &[u16; 3]| {
         let directory = place.path().join(ports[0].to_string());
         let mut node = Node::new(kind, &directory, (ports[0], ports[1]), WayIn::Seeds(seeds.join(",")));
         node.settings = vec![("QUORATE_HTTP_LISTEN".to_owned(), format!("127.0.0.1:{}", ports[2]))];
         node
     };
-    let nodes = ports.chunks_exact(3).map(seed).collect();
+    let nodes = ports.iter().map(seed).collect();
     (place, nodes)
 }
 

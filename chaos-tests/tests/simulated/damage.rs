@@ -145,10 +145,10 @@ async fn a_damaged_replica_is_elected_if_no_intact_one_is_left() {
     let client = orders.client.clone();
     let topic = orders.topic.clone();
     let append = async || client.append(&topic).records([Record::new("later", 0)]).await.unwrap().first_offset;
-    for index in 0..3 {
-        orders.cluster.nodes[index].kill_9();
-        assert_eq!(append().await, 32 + index as u64);
-        orders.cluster.nodes[index].start();
+    for (node, offset) in orders.cluster.nodes.iter_mut().zip(32..35) {
+        node.kill_9();
+        assert_eq!(append().await, offset);
+        node.start();
     }
 }
 

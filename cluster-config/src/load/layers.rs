@@ -78,7 +78,7 @@ impl Layers {
         let extended: ExtendedConfig = self.values.extract_lossy().map_err(|error| self.invalid(error))?;
         extended.validate().map_err(|bounds| self.broken(bounds.into()))?;
         let mut values: figment::value::Dict = self.values.extract().map_err(|error| self.invalid(error))?;
-        values.retain(|key, _| !ExtendedConfig::SECTIONS.contains(&key.as_str()));
+        values.retain(|key, _| !ExtendedConfig::SECTIONS.contains(&key));
         let mut config: NodeConfig =
             Figment::from(Serialized::defaults(values)).extract_lossy().map_err(|error| self.invalid(error))?;
         if let Some(resources) = resources {

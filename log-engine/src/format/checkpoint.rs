@@ -149,8 +149,8 @@ impl Checkpoint {
         }
         let (terms, rest) = bytes[HEAD_SIZE..content].split_at(terms_size);
         let (segments, _) = rest.split_at(segments_size);
-        let term = |bytes: &[u8]| TermStart { term: u64_at(bytes, 0), index: u64_at(bytes, 8) };
-        let segment = |bytes: &[u8]| SegmentExtent {
+        let term = |bytes: &[u8; TERM_SIZE]| TermStart { term: u64_at(bytes, 0), index: u64_at(bytes, 8) };
+        let segment = |bytes: &[u8; SEGMENT_SIZE]| SegmentExtent {
             number: u64_at(bytes, 0),
             base_index: u64_at(bytes, 8),
             base_offset: u64_at(bytes, 16),
@@ -162,8 +162,8 @@ impl Checkpoint {
         let checkpoint = Self {
             segment: u64_at(bytes, 8),
             segment_checksum: u32_at(bytes, 16),
-            terms: terms.chunks_exact(TERM_SIZE).map(term).collect(),
-            segments: segments.chunks_exact(SEGMENT_SIZE).map(segment).collect(),
+            terms: terms.as_chunks().0.iter().map(term).collect(),
+            segments: segments.as_chunks().0.iter().map(segment).collect(),
             state: bytes.slice(content - state_size..content),
         };
         let terms_ascend = checkpoint.terms.is_sorted_by(|a, b| a.term < b.term && a.index < b.index);

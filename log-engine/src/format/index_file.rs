@@ -228,8 +228,9 @@ impl IndexFile {
         if ![base.index, base.offset, base.position].into_iter().all(fits) {
             return Err(Damaged("its base is out of range"));
         }
-        let point = |bytes: &[u8]| [u32_at(bytes, 0), u32_at(bytes, 4), u32_at(bytes, 8), u32_at(bytes, 12)];
-        let points: Vec<[u32; 4]> = content[HEAD_SIZE..].chunks_exact(POINT_SIZE).map(point).collect();
+        let point =
+            |bytes: &[u8; POINT_SIZE]| [u32_at(bytes, 0), u32_at(bytes, 4), u32_at(bytes, 8), u32_at(bytes, 12)];
+        let points: Vec<[u32; 4]> = content[HEAD_SIZE..].as_chunks().0.iter().map(point).collect();
         let ascends = |a: &[u32; 4], b: &[u32; 4]| a[0] < b[0] && a[1] <= b[1] && a[2] <= b[2] && a[3] < b[3];
         if !points.first().is_none_or(|first| ascends(&[0; 4], first)) || !points.is_sorted_by(ascends) {
             return Err(Damaged("its points are not in ascending order"));

@@ -302,6 +302,7 @@ impl Writer {
         }
         commit.run(&mut journal, &self.syncs, &self.counters);
         joined.into_iter().for_each(|log| self.resume(log));
-        Some(self.journal.insert(journal).next_round(began)).filter(|_| has_writes)
+        let next_round = self.journal.insert(journal).next_round(began);
+        has_writes.then_some(next_round)
     }
 }

@@ -63,7 +63,7 @@ impl Samples {
     /// Adds a series. `labels` are the values of the metric's labels, in their order.
     pub(super) fn add(&mut self, metric: &'static Metric, labels: &[&str], value: impl Into<Value>) {
         debug_assert_eq!(labels.len(), metric.labels.len(), "the labels of {}", metric.name);
-        self.declare(metric).push((labels.iter().map(|label| escaped(label)).collect(), value.into()));
+        self.declare(metric).push((labels.iter().map(|label| (*label).to_owned()).collect(), value.into()));
     }
 
     /// Lists a metric even if it has no series.
@@ -86,11 +86,6 @@ impl Samples {
             Err(error) => format!("# {error}\n"),
         }
     }
-}
-
-/// Escapes a label value as the text format requires. The encoder does not.
-fn escaped(label: &str) -> String {
-    label.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n")
 }
 
 impl Collector for Samples {

@@ -34,7 +34,6 @@ impl<'a> RecordView<'a> {
 
     /// Returns the same text as serialization does, in pieces of about `piece_bytes`. A piece may exceed that by 18
     /// KiB.
-    #[must_use]
     pub fn json_pieces(self, piece_bytes: usize) -> Box<dyn Iterator<Item = String> + Send + 'a> {
         let mut piece = self.head();
         let mut tokens = self.tokens();

@@ -159,7 +159,7 @@ impl View for CreatedView {
 
 #[cfg(test)]
 mod tests {
-    use clap::{Args as _, FromArgMatches};
+    use clap::FromArgMatches;
 
     use super::*;
 

@@ -18,7 +18,7 @@ fn joined(topics: &Known) -> (CoordinatorState, u64) {
 }
 
 fn join_request(member: u128, was: Option<u128>) -> GroupRequest {
-    let instance = Some(Name::parse("desk").unwrap()).filter(|_| was.is_none());
+    let instance = was.is_none().then(|| Name::parse("desk").unwrap());
     let join = Some(MemberSettings { instance, ..settings(&["orders"]) });
     GroupRequest::Heartbeat(Heartbeat { join, was: was.map(MemberId), ..beat(member, 0, &[]) })
 }

@@ -60,7 +60,7 @@ impl FromStr for Fingerprint {
         let digits = text.strip_prefix(ALGORITHM).unwrap_or(text).bytes().filter(|byte| *byte != b':');
         let digits = digits.map(|digit| char::from(digit).to_digit(16).and_then(|digit| u8::try_from(digit).ok()));
         let digits: Vec<u8> = digits.collect::<Option<_>>().ok_or_else(error)?;
-        let bytes: Vec<u8> = digits.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]).collect();
+        let bytes: Vec<u8> = digits.as_chunks().0.iter().map(|[high, low]| high << 4 | low).collect();
         match (digits.len(), bytes.try_into()) {
             (64, Ok(bytes)) => Ok(Self(bytes)),
             _ => Err(error()),

@@ -123,7 +123,7 @@ impl TransactionalClient {
             .with_producer_id(self.producer.id)
             .with_producer_epoch(self.producer.epoch)
             .with_group_id(membership.group.clone())
-            .with_generation_id(membership.generation)
+            .with_generation_id_or_member_epoch(membership.generation)
             .with_member_id(membership.member_id.clone())
             .with_topics(vec![topic.with_partitions(entries.collect())]);
         self.transport.call(To::Coordinator, add, |response| response.error_code).await?;
