@@ -87,6 +87,7 @@ SCRIPT
     chmod +x "$work/each-test"
     CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUNNER=$work/each-test QUORATE_MODEL_CASES=200 \
         ${CARGO:-cargo} test --profile checked --quiet --locked --no-fail-fast --target-dir "$target/cross/build" --target "$triple" --tests \
+        ${toolchain_flag:+"$toolchain_flag"} \
         --package quorate-log-engine --package quorate-record --package quorate-key-index
 }
 

@@ -16,7 +16,8 @@ export TARGET_CFLAGS=-O0 CARGO_INCREMENTAL=0
 cargo_check() {
     local target=$1
     shift
-    cargo check --quiet --locked --keep-going --target-dir "$work/build" --target "$target" \
+    # The compilers of Debian and conda-forge may be older than `rust-version`.
+    cargo check --quiet --locked --ignore-rust-version --keep-going --target-dir "$work/build" --target "$target" \
         --config="target.$target."{rdkafka,mimalloc,zstd}".rustc-link-lib=[]" "$@"
     echo "$target: cargo check $* passed"
 }
