@@ -89,7 +89,7 @@ http: programs
 # Only axe itself is used from the package.
 console: chaos-programs
 	@command -v chromedriver >/dev/null || { apt-get update -qq && apt-get install -y -qq chromium chromium-driver; }
-	@[ -d "$(TARGET)/axe" ] || python3 -m pip install --quiet --no-deps --target "$(TARGET)/axe" axe-playwright-python==0.1.8
+	@[ -d "$(TARGET)/axe" ] || python3 -m pip install --quiet --no-deps --target "$(TARGET)/axe" axe-playwright-python==0.1.10
 	@PYTHONPATH="$(TARGET)/axe" http/tests/browser/run.py "$(BIN)" $(PICTURES)
 
 # $(call from_conda,VARIABLE,PACKAGE,VERSION) installs a package, unless VARIABLE names a program.

@@ -35,5 +35,5 @@ if [ ! -x "$dir/bin/helm" ]; then
 fi
 if [ ! -x "$dir/python/bin/kubernetes-validate" ]; then
     python3 -m venv "$dir/python"
-    "$dir/python/bin/pip" install --quiet --disable-pip-version-check kubernetes-validate==1.37.0 PyYAML==6.0.3
+    "$dir/python/bin/pip" install --quiet --disable-pip-version-check kubernetes-validate==1.37.0 PyYAML==6.0.5
 fi

@@ -26,7 +26,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 from bench.compaction_systems import WAITING, KafkaSystem, QuorateSystem, System
 from harness.checks import Failed, expect
@@ -45,7 +44,6 @@ READS = 5
 # The time for replicas to catch up after a load, and to delete their files after a pass.
 SETTLE_SECONDS = 3
 
-S = TypeVar("S", bound=System)
 # For each figure, Quorate's value and the value that it is compared with.
 Figures = dict[str, tuple[float, float]]
 # The label of each figure, what it is compared with, and the goal for the ratio.
@@ -73,7 +71,7 @@ class Records:
     keys: int
 
     @classmethod
-    def write(cls, file: Path, keys: int, value_bytes: int) -> "Records":
+    def write(cls, file: Path, keys: int, value_bytes: int) -> Records:
         with open(file, "w") as lines:
             for key in range(keys):
                 # Half of a value compresses.
@@ -91,7 +89,7 @@ class Bench:
         self.warm_up = Records.write(work / "warm-up", mebibytes * 128, 1014)
 
     @contextmanager
-    def fresh(self, make: Callable[[Path], S]) -> Iterator[S]:
+    def fresh[S: System](self, make: Callable[[Path], S]) -> Iterator[S]:
         """Each system starts empty and runs alone."""
         directory = Path(tempfile.mkdtemp(dir=self.work))
         system = make(directory)

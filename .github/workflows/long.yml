@@ -32,7 +32,7 @@ jobs:
     runs-on: ubuntu-24.04
     container:
       # Debian 12: binaries built there also run on older systems.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # For network namespaces, systemd-nspawn, and a simulation without address space randomization.
       options: --init --privileged
     timeout-minutes: 300
@@ -48,7 +48,12 @@ jobs:
           go-version: stable
           cache: false
       - if: matrix.part == 'all-clients'
-        run: DEBIAN_FRONTEND=noninteractive apt-get install -y -qq default-jdk-headless maven postgresql tshark
+        uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
+      - if: matrix.part == 'all-clients'
+        run: DEBIAN_FRONTEND=noninteractive apt-get install -y -qq maven postgresql tshark
       - run: make ${{ matrix.part }}
       - uses: actions/cache/save@v5
         if: matrix.part == 'released'

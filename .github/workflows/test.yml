@@ -22,7 +22,7 @@ jobs:
       fail-fast: false
       matrix:
         system: [ubuntu-24.04, ubuntu-24.04-arm, macos-15]
-        rust: ["1.95", stable]
+        rust: ["1.100", stable]
     runs-on: ${{ matrix.system }}
     timeout-minutes: 90
     steps:
@@ -35,7 +35,7 @@ jobs:
   ci:
     runs-on: ubuntu-24.04
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # For network namespaces, and a simulation without address space randomization.
       options: --init --privileged
     timeout-minutes: 90

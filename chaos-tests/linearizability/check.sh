@@ -12,7 +12,7 @@ fail() {
 }
 
 [ $# -eq 2 ] || fail "usage: $0 TARGET_DIR SEED"
-command -v go >/dev/null || fail "go is not installed; the linearizability check needs Go 1.23 or later"
+command -v go >/dev/null || fail "go is not installed; the linearizability check needs Go 1.27 or later"
 target=$(cd "$1" && pwd)
 first_seed=$2
 chaos=$target/simulation/quorate-chaos

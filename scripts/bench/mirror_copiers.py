@@ -31,7 +31,7 @@ class Copiers:
         self.log = target.work / "copier.log"
 
     @contextlib.contextmanager
-    def running(self, copier: str, topic: str, partitions: int) -> Iterator["Popen[Any]"]:
+    def running(self, copier: str, topic: str, partitions: int) -> Iterator[Popen[Any]]:
         """Copies a topic until the end of `with`, and then deletes the copy."""
         if copier == QUORATE:
             command = self.target.command("mirror", "run", "--from", self.source, topic)
@@ -72,7 +72,7 @@ class Copiers:
             (self.target.work / name).write_text(safe + "".join(f"{key}={value}\n" for key, value in settings.items()))
             yield str(self.target.work / name)
 
-    def ends(self, process: "Popen[Any]", topic: str, partitions: int) -> int:
+    def ends(self, process: Popen[Any], topic: str, partitions: int) -> int:
         """Returns the sum of a copy's end offsets."""
         expect(process.poll() is None, f"the copier has exited: {self.log}")
         return sum(end_offsets(self.target.ports, topic, partitions).values())

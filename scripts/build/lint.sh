@@ -35,8 +35,8 @@ fi
 
 # Only this module is vetted, because the others would download and compile Kafka clients and a NATS server.
 module=chaos-tests/linearizability
-# The package iter is new in Go 1.23, which the module needs.
-if go list iter >/dev/null 2>&1; then
+# This fails if Go is older than the module requires.
+if go -C $module list -m >/dev/null 2>&1; then
     unformatted=$("$(go env GOROOT)/bin/gofmt" -l "${go[@]}")
     [ -z "$unformatted" ] || { echo "Go files are not formatted; run gofmt -w ${unformatted//$'\n'/ }" >&2 && exit 1; }
     echo "gofmt: ${#go[@]} files passed"
@@ -47,7 +47,7 @@ if go list iter >/dev/null 2>&1; then
         echo "skipped: go vet (Porcupine could not be downloaded)"
     fi
 else
-    echo "skipped: gofmt and go vet (Go 1.23 or later is not installed)"
+    echo "skipped: gofmt and go vet (Go 1.27 or later is not installed)"
 fi
 
 if [ ${#python[@]} -eq 0 ]; then exit 0; fi
@@ -56,8 +56,8 @@ if [ "$(cat "$tools/installed" 2>/dev/null)" != "${requirements[*]}" ]; then
     "$tools/bin/pip" install --quiet --disable-pip-version-check "${requirements[@]}"
     echo "${requirements[*]}" >"$tools/installed"
 fi
-"$tools/bin/ruff" check --no-cache --line-length 140 --select E,F,W,B,I,UP -- "${python[@]}"
+"$tools/bin/ruff" check --no-cache --target-version py315 --line-length 140 --select E,F,W,B,I,UP -- "${python[@]}"
 # One at a time, because scripts in different directories may have the same name. They may import exempt files, which have no types.
 for file in "${typed[@]}"; do
-    "$tools/bin/mypy" --cache-dir "$tools/cache" --strict --allow-untyped-calls --follow-imports silent --ignore-missing-imports -- "$file"
+    "$tools/bin/mypy" --cache-dir "$tools/cache" --python-version 3.15 --strict --allow-untyped-calls --follow-imports silent --ignore-missing-imports -- "$file"
 done

@@ -2,12 +2,9 @@
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 # The deadline for a step that has no expected duration. It only ends a hang.
 STEP_SECONDS = 900
-
-T = TypeVar("T")
 
 
 class Failed(Exception):
@@ -19,7 +16,9 @@ def expect(condition: object, otherwise: str) -> None:
         raise Failed(otherwise)
 
 
-def wait_until(what: str | Callable[[], str], condition: Callable[[], T], seconds: float = STEP_SECONDS, poll_seconds: float = 0.1) -> T:
+def wait_until[T](
+    what: str | Callable[[], str], condition: Callable[[], T], seconds: float = STEP_SECONDS, poll_seconds: float = 0.1
+) -> T:
     """Returns the first true result of `condition`. If `what` is a function, it can describe the state at the time of the failure."""
     deadline = time.monotonic() + seconds
     while not (result := condition()):

@@ -39,11 +39,11 @@ class Cli:
         """Like `json`, for arguments that contain no spaces."""
         return self.json(*line.split(), input=input)
 
-    def attempt(self, *arguments: object, seconds: float | None = None) -> "subprocess.CompletedProcess[str]":
+    def attempt(self, *arguments: object, seconds: float | None = None) -> subprocess.CompletedProcess[str]:
         """Runs a command that may fail."""
         command = self.command(*arguments)
         return subprocess.run(command, env=self.environment, capture_output=True, text=True, timeout=seconds or self.seconds)
 
-    def spawn(self, *arguments: object, **options: Any) -> "subprocess.Popen[Any]":
+    def spawn(self, *arguments: object, **options: Any) -> subprocess.Popen[Any]:
         """Starts a command in the background. `options` are those of `subprocess.Popen`."""
         return subprocess.Popen(self.command(*arguments), env=self.environment, **options)

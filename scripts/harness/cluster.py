@@ -3,7 +3,7 @@
 import json
 import sys
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, Self
 
 from .checks import Failed
 from .cli import Cli
@@ -12,8 +12,6 @@ from .processes import output_of
 
 NODE_COUNT = 3
 COMMAND_SECONDS = 90
-
-C = TypeVar("C", bound="LocalCluster")
 
 
 class LocalCluster(Cli):
@@ -37,7 +35,7 @@ class LocalCluster(Cli):
         self.http_address = f"{HOST}:{self.http_port()}"
         self.environment |= {"QUORATE_SERVER": self.servers, "QUORATE_NODE_BIN": str(programs / "quorate-node")}
 
-    def __enter__(self: C) -> C:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -35,7 +35,7 @@ def run(command: Sequence[str], seconds: float, **options: Any) -> int | None:
 
 
 @contextlib.contextmanager
-def started(command: Sequence[str], **options: Any) -> Iterator["subprocess.Popen[Any]"]:
+def started(command: Sequence[str], **options: Any) -> Iterator[subprocess.Popen[Any]]:
     """Starts a command. At the end of `with`, it is killed with every process that it started."""
     options.setdefault("stdin", subprocess.DEVNULL)
     process = subprocess.Popen(command, start_new_session=True, **options)

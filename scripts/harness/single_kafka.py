@@ -32,7 +32,7 @@ class SingleKafka(ApacheKafka):
             "group.initial.rebalance.delay.ms=0",
         ]
 
-    def __enter__(self) -> "SingleKafka":
+    def __enter__(self) -> SingleKafka:
         try:
             self.start()
         except BaseException:

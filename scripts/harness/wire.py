@@ -27,7 +27,7 @@ class Wire:
     """
 
     def __init__(
-        self, port: int, ca: str | Path | None = None, certificate: tuple[str, str] | None = None, resumes: "Wire | None" = None
+        self, port: int, ca: str | Path | None = None, certificate: tuple[str, str] | None = None, resumes: Wire | None = None
     ) -> None:
         self.socket: socket.socket = socket.create_connection((HOST, port), timeout=TIMEOUT_SECONDS)
         if resumes:

@@ -13,10 +13,15 @@ runs:
         apt-get install -y -qq iproute2 jq kcat python3-pip python3-venv zstd
     - uses: actions/setup-node@v5
       with:
-        node-version: 22
+        node-version: 26
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none
+    # The builds of actions/setup-python need a newer C library than that of Debian 12.
+    - shell: bash
+      run: |
+        micromamba create --yes --quiet --prefix /opt/python --channel conda-forge "python=$(cat .python-version)" pip
+        echo /opt/python/bin >>"$GITHUB_PATH"
     # The long tier saves it.
     - uses: actions/cache/restore@v5
       with:
