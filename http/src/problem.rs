@@ -7,6 +7,7 @@ use axum::{
     http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header},
     response::{IntoResponse, Response},
 };
+use percent_encoding::{CONTROLS, utf8_percent_encode};
 use quorate::{Error, ErrorCode};
 use quorate_views::readable_json;
 use serde::Serialize;
@@ -318,9 +319,10 @@ impl IntoResponse for Problem {
 
 /// Sets the headers with the cursor and the URL at which reading continues.
 pub(crate) fn insert_next(headers: &mut HeaderMap, cursor: Option<&str>, url: &str) {
-    let link = format!("<{url}>; rel=\"next\"");
+    // A client may have sent characters of the URL without encoding them.
+    let link = format!("<{}>; rel=\"next\"", utf8_percent_encode(url, CONTROLS));
     for (name, value) in [(HeaderName::from_static("quorate-next"), cursor), (header::LINK, Some(&link))] {
-        // Both are made of what was read as ASCII before.
+        // Both are ASCII.
         if let Some(Ok(value)) = value.map(HeaderValue::from_str) {
             headers.insert(name, value);
         }

@@ -155,7 +155,8 @@ mod tests {
     use super::*;
 
     fn headers(headers: &[(&'static str, &str)]) -> HeaderMap {
-        headers.iter().map(|(name, value)| (HeaderName::from_static(name), value.parse().unwrap())).collect()
+        let value_of = |text: &str| HeaderValue::from_bytes(text.as_bytes()).unwrap();
+        headers.iter().map(|(name, text)| (HeaderName::from_static(name), value_of(text))).collect()
     }
 
     #[test]

@@ -146,7 +146,7 @@ pub(super) async fn respond(
     key: Option<Bytes>,
     request: Request,
 ) -> Result<Response, Problem> {
-    let (mut parts, _) = request.into_parts();
+    let (parts, _) = request.into_parts();
     let known = ["partition", "from", "by", "limit", "wait", "follow", "uncommitted"];
     let query =
         Query::read(&parts.uri, &[if key.is_some() { &known[1..6] } else { &known }, &search::PARAMETERS].concat())?;
@@ -177,7 +177,7 @@ pub(super) async fn respond(
         Subscriber::new(shared, caller, info, only, cursor, isolation).of_key(key.clone())
     };
     if is_socket {
-        return socket::upgrade(&mut parts, subscribe(shared, caller, info, cursor), options.limit).await;
+        return Ok(socket::upgrade(&parts, subscribe(shared, caller, info, cursor), options.limit));
     }
     if !has_end {
         let form = if is_events { Form::Events } else { Form::Lines };

@@ -6,8 +6,7 @@ use std::{ops::ControlFlow, time::Duration};
 
 use axum::{
     body::Bytes,
-    extract::{FromRequestParts, ws::WebSocketUpgrade},
-    http::{StatusCode, header, request::Parts},
+    http::{HeaderName, Method, StatusCode, header, request::Parts},
     response::{IntoResponse, Response},
 };
 use futures::{FutureExt, SinkExt, StreamExt};
@@ -39,6 +38,8 @@ use crate::problem::Problem;
 
 type WebSocket = WebSocketStream<TokioIo<Upgraded>>;
 
+/// The only version of the protocol.
+const VERSION: &str = "13";
 /// The size of the read buffer and of a client's message. Clients only read, and there may be thousands.
 const READ_BYTES_MAX: usize = 4 << 10;
 /// The number of buffered bytes at which a socket writes.
@@ -57,19 +58,10 @@ enum End {
 }
 
 /// Accepts the opening handshake, and serves the socket in the background.
-pub(super) async fn upgrade(
-    request: &mut Parts,
-    subscriber: Subscriber,
-    limit: Option<usize>,
-) -> Result<Response, Problem> {
-    let upgrade = request.extensions.get::<OnUpgrade>().cloned();
-    // The extractor checks the request.
-    if let Err(rejected) = WebSocketUpgrade::from_request_parts(request, &()).await {
-        let version = [(header::SEC_WEBSOCKET_VERSION, "13")];
-        return Ok((version, Problem::malformed(rejected.body_text())).into_response());
-    }
-    let (Some(upgrade), Some(key)) = (upgrade, request.headers.get(header::SEC_WEBSOCKET_KEY)) else {
-        return Err(Problem::malformed("this connection cannot be upgraded to a WebSocket: use HTTP/1.1"));
+pub(super) fn upgrade(request: &Parts, subscriber: Subscriber, limit: Option<usize>) -> Response {
+    let (accept, upgrade) = match handshake(request) {
+        Ok(accepted) => accepted,
+        Err(why) => return ([(header::SEC_WEBSOCKET_VERSION, VERSION)], Problem::malformed(why)).into_response(),
     };
     tokio::spawn(async move {
         let Ok(upgraded) = upgrade.await else { return };
@@ -81,13 +73,35 @@ pub(super) async fn upgrade(
         let socket = WebSocket::from_raw_socket(TokioIo::new(upgraded), Role::Server, Some(config)).await;
         serve(socket, subscriber, limit).await;
     });
-    let accept = derive_accept_key(key.as_bytes());
     let headers = [
         (header::CONNECTION, "upgrade"),
         (header::UPGRADE, "websocket"),
         (header::SEC_WEBSOCKET_ACCEPT, accept.as_str()),
     ];
-    Ok((StatusCode::SWITCHING_PROTOCOLS, headers).into_response())
+    (StatusCode::SWITCHING_PROTOCOLS, headers).into_response()
+}
+
+/// Checks the opening handshake (RFC 6455, section 4.2.1), and returns the value of `Sec-WebSocket-Accept` and the
+/// pending upgrade. Unlike tungstenite's check, it accepts any key.
+fn handshake(request: &Parts) -> Result<(String, OnUpgrade), &'static str> {
+    let lists = |name: HeaderName, token: &str| {
+        let mut listed = request.headers.get_all(name).iter().flat_map(|line| line.as_bytes().split(|&b| b == b','));
+        listed.any(|item| item.trim_ascii().eq_ignore_ascii_case(token.as_bytes()))
+    };
+    if request.method != Method::GET {
+        return Err("a WebSocket handshake must use the method GET");
+    }
+    if !lists(header::CONNECTION, "upgrade") || !lists(header::UPGRADE, "websocket") {
+        return Err("a WebSocket handshake needs the headers Connection: Upgrade and Upgrade: websocket");
+    }
+    if !lists(header::SEC_WEBSOCKET_VERSION, VERSION) {
+        return Err("a WebSocket handshake needs the header Sec-WebSocket-Version: 13");
+    }
+    let key = request.headers.get(header::SEC_WEBSOCKET_KEY);
+    let key = key.ok_or("a WebSocket handshake needs the header Sec-WebSocket-Key")?;
+    let upgrade = request.extensions.get::<OnUpgrade>();
+    let upgrade = upgrade.ok_or("this connection cannot be upgraded to a WebSocket: use HTTP/1.1")?;
+    Ok((derive_accept_key(key.as_bytes()), upgrade.clone()))
 }
 
 /// Sends at most `limit` records, until the client disconnects, the subscription ends or the node shuts down.

@@ -65,7 +65,8 @@ impl Tags {
             }
             headers.insert(
                 name,
-                HeaderValue::try_from(list.join(",")).map_err(|error| Problem::malformed(error.to_string()))?,
+                HeaderValue::from_bytes(list.join(",").as_bytes())
+                    .map_err(|error| Problem::malformed(error.to_string()))?,
             );
         }
         Ok(())

@@ -28,6 +28,25 @@ async fn an_early_response_reaches_a_client_that_sends_everything_first() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_websocket_handshake_is_checked() {
+    let nodes = Nodes::start(1).await;
+    assert_eq!(status(&ask(&nodes.http[0], "PUT /v1/topics/orders", "", "").await), 201);
+    let valid = "Connection: keep-alive, Upgrade\r\nUpgrade: WebSocket\r\nSec-WebSocket-Version: 13\r\n\
+                 Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n";
+    for (part, replacement, code, expected) in [
+        ("", "", 101, "s3pPLMBiTxaQ9kYGzzhZRbK+xOo="),
+        ("dGhlIHNhbXBsZSBub25jZQ==", "short", 101, "sec-websocket-accept"),
+        (", Upgrade", "", 400, "needs the headers Connection"),
+        ("13", "8", 400, "needs the header Sec-WebSocket-Version"),
+        ("-Key", "-Other", 400, "needs the header Sec-WebSocket-Key"),
+    ] {
+        let headers = valid.replace(part, replacement);
+        let mut socket = Exchange::begin(&nodes.http[0], "GET /v1/topics/orders/records", &headers, "").await;
+        assert!(socket.until(expected).await && status(&socket.read) == code, "{}", socket.read);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_close_frame_reaches_a_client_that_is_still_sending() {
     let nodes = Nodes::start(1).await;
     assert_eq!(status(&ask(&nodes.http[0], "PUT /v1/topics/orders", "", "").await), 201);
