@@ -4,7 +4,7 @@ use std::fmt::Debug;
 
 use bytes::BytesMut;
 use kafka_protocol::messages as theirs;
-use kafka_protocol::protocol::{Decodable, Encodable, Message as TheirMessage};
+use kafka_protocol::protocol::{Decodable, Encodable};
 use proptest::prelude::*;
 
 use super::tree::{Tree, tree};
@@ -15,7 +15,7 @@ const CASES: u32 = 32;
 const CHOICES_MAX: usize = 150;
 
 /// Fields of versions that are not supported here, and what that crate keeps of unknown fields.
-const THEIRS_ONLY: [&str; 8] = [
+const THEIRS_ONLY: [&str; 13] = [
     "unknown_tagged_fields",
     "enable_2_pc",
     "keep_prepared_txn",
@@ -24,19 +24,19 @@ const THEIRS_ONLY: [&str; 8] = [
     "transactional_id_pattern",
     "transactions",
     "results_by_transaction",
+    "cluster_id",
+    "node_id",
+    "error_message",
+    "is_cordoned",
+    "topic_id",
 ];
 
 /// Both crates make the same bytes of a message, and the same fields of the bytes.
-fn check<Ours: Message + Debug, Theirs: TheirMessage + Encodable + Decodable + Debug>() {
+fn check<Ours: Message + Debug, Theirs: Encodable + Decodable + Debug>() {
     with_any(CASES, CHOICES_MAX, |version, message: Ours| {
         let bytes = encode(version, &message);
         let decoded: Ours = decode(version, bytes.clone(), usize::MAX).unwrap();
         prop_assert_eq!(encode(version, &decoded), bytes.clone());
-        // The crate knows version 10 of some responses, but not of their requests.
-        if version > Theirs::VERSIONS.max {
-            prop_assert_eq!(version, 10);
-            return Ok(());
-        }
         let mut rest = bytes.clone();
         let theirs = Theirs::decode(&mut rest, version).unwrap();
         prop_assert!(rest.is_empty(), "they leave {:?}", rest);
@@ -51,13 +51,17 @@ fn check<Ours: Message + Debug, Theirs: TheirMessage + Encodable + Decodable + D
 fn compare(field: &str, ours: &Tree, theirs: &Tree) -> Result<(), TestCaseError> {
     match (ours, theirs) {
         (Tree::Struct(ours), Tree::Struct(theirs)) => {
-            for (name, theirs) in theirs.iter().filter(|(name, _)| !THEIRS_ONLY.contains(&name.as_str())) {
+            for (name, theirs) in theirs {
                 // Version 4 of AddPartitionsToTxn adds a top-level error code.
                 if name == "error_code" && ours.contains_key("results_by_topic_v3_and_below") {
                     continue;
                 }
-                let Some(ours) = ours.get(name) else { return Err(TestCaseError::fail(format!("{name} is missing"))) };
-                compare(name, ours, theirs)?;
+                // The name in versions before the consumer protocol, which TxnOffsetCommit has kept here.
+                let former = || ours.get(name.strip_suffix("_or_member_epoch")?);
+                match ours.get(name).or_else(former) {
+                    Some(ours) => compare(name, ours, theirs)?,
+                    None => prop_assert!(THEIRS_ONLY.contains(&name.as_str()), "{} is missing", name),
+                }
             }
         }
         (Tree::List(ours), Tree::List(theirs)) => {

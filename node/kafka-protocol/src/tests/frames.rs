@@ -33,7 +33,12 @@ fn headers_are_those_of_kafka_protocol() {
             // Version 6 is for transactions over several systems, and not stable yet.
             ApiKey::InitProducerId => 1,
             ApiKey::AddPartitionsToTxn => 2,
-            ApiKey::ListTransactions => 1,
+            ApiKey::ApiVersions
+            | ApiKey::DeleteGroups
+            | ApiKey::DescribeLogDirs
+            | ApiKey::ListOffsets
+            | ApiKey::ListTransactions
+            | ApiKey::TxnOffsetCommit => 1,
             _ => 0,
         };
         assert_eq!(*api.versions().end(), their_versions.max - omitted, "{api:?}");
