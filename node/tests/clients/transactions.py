@@ -31,6 +31,8 @@ RECORDS_PER_SEND = 24
 WITHOUT_OFFSETS = {"kcat", "franz-go"}
 # kafka-python drops a request if it cannot connect to the coordinator, and then waits forever for the response.
 NEEDS_COORDINATOR = {"kafka-python"}
+# librdkafka may wait forever to send offsets to a group coordinator whose connection it has discarded.
+NEEDS_GROUP_COORDINATOR = {"confluent-kafka"}
 
 
 class Driver:
@@ -103,8 +105,9 @@ class Scenario:
             self.offset += 1
             driver.do(f"offset {self.offset}")
 
-    def commit(self, driver):
-        self.add_offset(driver)
+    def commit(self, driver, with_offset=True):
+        if with_offset:
+            self.add_offset(driver)
         driver.do("commit")
         self.committed += self.open
         self.committed_offset = self.offset
@@ -164,7 +167,7 @@ def test(folder, cluster, kept, work):
             with down(cluster, node):
                 if client.name not in NEEDS_COORDINATOR:
                     scenario.send(driver, f"without-node-{node}")
-                    scenario.commit(driver)
+                    scenario.commit(driver, with_offset=client.name not in NEEDS_GROUP_COORDINATOR)
             if client.name in NEEDS_COORDINATOR:
                 scenario.send(driver, f"after-node-{node}")
                 scenario.commit(driver)
