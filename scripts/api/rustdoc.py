@@ -11,7 +11,7 @@ from typing import Any
 Json = Any
 
 # The version of rustdoc's unstable JSON format that these scripts were written for.
-FORMAT_VERSION = 57
+FORMAT_VERSION = 61
 # With the CLI, dependencies get the same features as in `make verify`, whose artifacts cargo then reuses.
 SELECTION = ["--package=quorate-cli", "--package=quorate-node", "--package=quorate-cookbook"]
 
