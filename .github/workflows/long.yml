@@ -53,7 +53,7 @@ jobs:
           distribution: temurin
           java-version: 25
       - if: matrix.part == 'all-clients'
-        run: DEBIAN_FRONTEND=noninteractive apt-get install -y -qq maven postgresql rsyslog tshark
+        run: DEBIAN_FRONTEND=noninteractive apt-get install -y -qq maven postgresql rsyslog-kafka tshark
       - run: make ${{ matrix.part }}
       - uses: actions/cache/save@v5
         if: matrix.part == 'released'

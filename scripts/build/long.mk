@@ -58,7 +58,7 @@ mixed-versions: programs
 
 # The test `upgrade` starts with the release that had no authentication. With CI set, a missing client would be skipped.
 all-clients:
-	@for program in go mvn npm rsyslogd tshark; do command -v $$program >/dev/null || { echo "$$program is not installed; the tests need it" >&2; exit 1; }; done
+	@for program in go mvn npm tshark; do command -v $$program >/dev/null || { echo "$$program is not installed; the tests need it" >&2; exit 1; }; done
 	@old=$$(chaos-tests/released/check.sh --programs 8424bcc) && RELEASED=$$old env -u CI $(MAKE) --no-print-directory kafka-clients
 
 check-targets: cross-tools

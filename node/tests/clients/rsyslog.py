@@ -3,13 +3,15 @@
 import contextlib
 import json
 import re
+import shutil
 import socket
+import subprocess
 from pathlib import Path
 
 import judge
-from harness import processes
+from harness import packages, processes
 from harness.ports import HOST
-from own import Own, eventually, need
+from own import Own, eventually
 
 GUIDE = Path(__file__).resolve().parents[3] / "docs/guides/audit.md"
 TOPIC = "audit/web-2"
@@ -63,8 +65,15 @@ def stored(own):
     return [int(record["message"].split()[-1]) for record in records if record["program"] == "sshd"]
 
 
+def need_kafka_module(work):
+    probe = work / "omkafka.conf"
+    probe.write_text('module(load="omkafka")\naction(type="omfile" file="/dev/null")\n')
+    if not shutil.which("rsyslogd") or subprocess.run(["rsyslogd", "-N1", "-f", probe], capture_output=True, timeout=60).returncode:
+        raise packages.Missing("rsyslog or its Kafka module is not installed: apt-get install rsyslog-kafka")
+
+
 def test(folder, cluster, kept, work):
-    need("rsyslogd")
+    need_kafka_module(work)
     with Own(cluster, work / folder.name) as own:
         own.start_closed()
         own.run("topic", "create", TOPIC, "--protected")
