@@ -31,7 +31,7 @@ export CARGO_ENCODED_RUSTFLAGS="$flags" CC_SHELL_ESCAPED_FLAGS=1 CFLAGS QUORATE_
 # For the archive of debug symbols. Other optimized builds omit line numbers, which take long to compile.
 export CARGO_PROFILE_RELEASE_DEBUG=line-tables-only
 # mimalloc notes when it was compiled, and is not compiled anew for each commit.
-SOURCE_DATE_EPOCH=0 $cargo build --target-dir "$target" --target "$triple" --release --locked ${toolchain_flag:-} \
+SOURCE_DATE_EPOCH=0 $cargo build --target-dir "$target" --target "$triple" --release --locked ${toolchain_flag:+"$toolchain_flag"} \
     --package quorate-cli --package quorate-node
 
 # Fails for a program that would not start on the oldest of these systems.
