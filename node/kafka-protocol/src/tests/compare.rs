@@ -15,7 +15,7 @@ const CASES: u32 = 32;
 const CHOICES_MAX: usize = 150;
 
 /// Fields of versions that are not supported here, and what that crate keeps of unknown fields.
-const THEIRS_ONLY: [&str; 13] = [
+const THEIRS_ONLY: [&str; 8] = [
     "unknown_tagged_fields",
     "enable_2_pc",
     "keep_prepared_txn",
@@ -24,12 +24,18 @@ const THEIRS_ONLY: [&str; 13] = [
     "transactional_id_pattern",
     "transactions",
     "results_by_transaction",
-    "cluster_id",
-    "node_id",
-    "error_message",
-    "is_cordoned",
-    "topic_id",
 ];
+
+/// Returns true if only unsupported versions of this API have the field. Other APIs must have it.
+fn is_newer(api: ApiKey, field: &str) -> bool {
+    matches!(
+        (api, field),
+        (ApiKey::ApiVersions, "cluster_id" | "node_id")
+            | (ApiKey::DeleteGroups, "error_message")
+            | (ApiKey::DescribeLogDirs, "is_cordoned")
+            | (ApiKey::TxnOffsetCommit, "topic_id")
+    )
+}
 
 /// Both crates make the same bytes of a message, and the same fields of the bytes.
 fn check<Ours: Message + Debug, Theirs: Encodable + Decodable + Debug>() {
@@ -40,7 +46,7 @@ fn check<Ours: Message + Debug, Theirs: Encodable + Decodable + Debug>() {
         let mut rest = bytes.clone();
         let theirs = Theirs::decode(&mut rest, version).unwrap();
         prop_assert!(rest.is_empty(), "they leave {:?}", rest);
-        compare("", &tree(&decoded), &tree(&theirs))?;
+        compare(Ours::API, "", &tree(&decoded), &tree(&theirs))?;
         let mut again = BytesMut::new();
         theirs.encode(&mut again, version).unwrap();
         prop_assert_eq!(again, bytes);
@@ -48,7 +54,7 @@ fn check<Ours: Message + Debug, Theirs: Encodable + Decodable + Debug>() {
     });
 }
 
-fn compare(field: &str, ours: &Tree, theirs: &Tree) -> Result<(), TestCaseError> {
+fn compare(api: ApiKey, field: &str, ours: &Tree, theirs: &Tree) -> Result<(), TestCaseError> {
     match (ours, theirs) {
         (Tree::Struct(ours), Tree::Struct(theirs)) => {
             for (name, theirs) in theirs {
@@ -59,14 +65,16 @@ fn compare(field: &str, ours: &Tree, theirs: &Tree) -> Result<(), TestCaseError>
                 // The name in versions before the consumer protocol, which TxnOffsetCommit has kept here.
                 let former = || ours.get(name.strip_suffix("_or_member_epoch")?);
                 match ours.get(name).or_else(former) {
-                    Some(ours) => compare(name, ours, theirs)?,
-                    None => prop_assert!(THEIRS_ONLY.contains(&name.as_str()), "{} is missing", name),
+                    Some(ours) => compare(api, name, ours, theirs)?,
+                    None => {
+                        prop_assert!(THEIRS_ONLY.contains(&name.as_str()) || is_newer(api, name), "{} is missing", name)
+                    }
                 }
             }
         }
         (Tree::List(ours), Tree::List(theirs)) => {
             prop_assert_eq!(ours.len(), theirs.len());
-            ours.iter().zip(theirs).try_for_each(|(ours, theirs)| compare(field, ours, theirs))?;
+            ours.iter().zip(theirs).try_for_each(|(ours, theirs)| compare(api, field, ours, theirs))?;
         }
         // In versions that lack a field its default counts, which they have empty rather than null.
         (Tree::Leaf(ours), theirs) if ours == "None" && theirs.is_empty() => {}
