@@ -166,6 +166,9 @@ async fn a_node_tells_what_its_topics_hold_and_how_far_behind_groups_are() {
         "quorate_refusals_total{code=\"UnknownTopic\"} ",
         "quorate_http_requests_total{status=\"200\"} ",
         "quorate_append_duration_seconds_count ",
+        // Prometheus computes no quantiles without this bucket.
+        "quorate_append_duration_seconds_bucket{le=\"+Inf\"} ",
+        "quorate_fsync_duration_seconds_bucket{le=\"+Inf\"} ",
         "quorate_disk_size_bytes ",
         "quorate_series_left_out 0",
     ];

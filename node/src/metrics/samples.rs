@@ -35,7 +35,7 @@ impl From<f64> for Value {
 impl Value {
     /// Builds a histogram. `counts` has one more element than `bounds`, for the bucket without an upper bound.
     pub(super) fn durations(sum_us: u64, bounds: impl Iterator<Item = f64>, counts: &[u64]) -> Self {
-        Self::Durations(sum_us as f64 / 1e6, bounds.chain([f64::MAX]).zip(counts.iter().copied()).collect())
+        Self::Durations(sum_us as f64 / 1e6, bounds.chain([f64::INFINITY]).zip(counts.iter().copied()).collect())
     }
 
     fn encode(&self, kind: MetricType, to: &mut MetricEncoder<'_>) -> Result<(), Error> {
