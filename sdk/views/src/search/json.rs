@@ -1,10 +1,9 @@
 //! Finds parts of JSON text without converting them, so that numbers stay exact.
 
-use std::{borrow::Cow, fmt};
+use std::borrow::Cow;
 
 use bytes::Bytes;
-use serde::de::{Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use serde_json::value::RawValue;
+use serde::de::{Deserialize, IgnoredAny};
 
 use crate::record_parser::Text;
 
@@ -19,13 +18,8 @@ pub(super) fn find<'a>(bytes: Option<&'a [u8]>, path: &[impl AsRef<str>]) -> Res
         serde_json::from_str::<IgnoredAny>(text).map_err(|_| NotJson)?;
     }
     for name in path {
-        if !text.starts_with(['{', '[']) {
-            return Ok(None);
-        }
-        let mut reader = serde_json::Deserializer::from_str(text);
-        let found = reader.deserialize_any(Member(name.as_ref())).and_then(|found| reader.end().map(|()| found));
-        let Some(found) = found.map_err(|_| NotJson)? else { return Ok(None) };
-        text = found.get();
+        let Some(found) = member(text, name.as_ref())? else { return Ok(None) };
+        text = found;
     }
     Ok(Some(text))
 }
@@ -55,30 +49,67 @@ pub fn quote_json_value(line: Bytes) -> Bytes {
 }
 
 /// Selects the member of an object with this name, or the element of an array with this index.
-struct Member<'a>(&'a str);
-
-impl<'de> Visitor<'de> for Member<'_> {
-    type Value = Option<&'de RawValue>;
-
-    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("an object or an array")
-    }
-
-    fn visit_map<M: MapAccess<'de>>(self, mut object: M) -> Result<Self::Value, M::Error> {
-        let mut found = None;
-        while let Some((Text(name), value)) = object.next_entry()? {
-            found = (name == self.0).then_some(value).or(found);
-        }
-        Ok(found)
-    }
-
-    fn visit_seq<S: SeqAccess<'de>>(self, mut array: S) -> Result<Self::Value, S::Error> {
-        let mut found = None;
-        let mut skipped = self.0.parse::<usize>().ok();
-        while let Some(element) = array.next_element()? {
+fn member<'a>(json: &'a str, name: &str) -> Result<Option<&'a str>, NotJson> {
+    let mut tokens = Tokens(json);
+    let mut found = None;
+    if tokens.skip('{') {
+        tokens.list('}', |tokens| {
+            let (Text(key), _) = tokens.value()?;
+            tokens.require(':')?;
+            let (IgnoredAny, value) = tokens.value()?;
+            found = (key == name).then_some(value).or(found);
+            Ok(())
+        })?;
+    } else if tokens.skip('[') {
+        let mut skipped = name.parse::<usize>().ok();
+        tokens.list(']', |tokens| {
+            let (IgnoredAny, element) = tokens.value()?;
             found = (skipped == Some(0)).then_some(element).or(found);
             skipped = skipped.and_then(|count| count.checked_sub(1));
+            Ok(())
+        })?;
+    }
+    Ok(found)
+}
+
+/// The unread part of an object or array. `RawValue` of `serde_json` would reject valid JSON that has its reserved key.
+struct Tokens<'a>(&'a str);
+
+impl<'a> Tokens<'a> {
+    fn rest(&self) -> &'a str {
+        self.0.trim_start_matches([' ', '\t', '\r', '\n'])
+    }
+
+    /// Skips this character, and returns false if it is not next.
+    fn skip(&mut self, punctuation: char) -> bool {
+        let Some(rest) = self.rest().strip_prefix(punctuation) else { return false };
+        self.0 = rest;
+        true
+    }
+
+    fn require(&mut self, punctuation: char) -> Result<(), NotJson> {
+        if self.skip(punctuation) { Ok(()) } else { Err(NotJson) }
+    }
+
+    /// Reads one value, and also returns its text.
+    fn value<T: Deserialize<'a>>(&mut self) -> Result<(T, &'a str), NotJson> {
+        let rest = self.rest();
+        let mut values = serde_json::Deserializer::from_str(rest).into_iter();
+        let value = values.next().and_then(Result::ok).ok_or(NotJson)?;
+        let (text, after) = rest.split_at_checked(values.byte_offset()).ok_or(NotJson)?;
+        self.0 = after;
+        Ok((value, text))
+    }
+
+    /// Reads items that are separated by commas, up to the closing bracket, which must end the text.
+    fn list(mut self, close: char, mut item: impl FnMut(&mut Self) -> Result<(), NotJson>) -> Result<(), NotJson> {
+        if !self.skip(close) {
+            item(&mut self)?;
+            while !self.skip(close) {
+                self.require(',')?;
+                item(&mut self)?;
+            }
         }
-        Ok(found)
+        if self.rest().is_empty() { Ok(()) } else { Err(NotJson) }
     }
 }

@@ -44,6 +44,25 @@ fn all_parts_must_match_and_a_value_that_is_not_json_is_reported() {
 }
 
 #[test]
+fn a_path_is_followed_in_exactly_the_texts_that_are_json() {
+    let reserved = r#"{"$serde_json::private::RawValue":"x"}"#;
+    let nested = format!(r#"{{"a":[{reserved}]}}"#);
+    assert_eq!(json::find(Some(nested.as_bytes()), &["a", "0"]).ok(), Some(Some(reserved)));
+
+    // Every text of up to five tokens.
+    let tokens = ["{", "}", "[", "]", ",", ":", "\"a\"", "\"a\":", "1", " ", ""];
+    for number in 0..tokens.len().pow(5) {
+        let text: String = (0..5).map(|place| tokens[number / tokens.len().pow(place) % tokens.len()]).collect();
+        let expected = serde_json::from_str::<serde_json::Value>(&text).ok();
+        for name in ["a", "1"] {
+            let found = json::find(Some(text.as_bytes()), &[name]).ok();
+            let found = found.map(|found| found.map(|json| json.parse::<serde_json::Value>().unwrap()));
+            assert_eq!(found, expected.as_ref().map(|value| value.pointer(&format!("/{name}")).cloned()), "{text}");
+        }
+    }
+}
+
+#[test]
 fn invalid_and_oversized_filters_are_rejected_in_one_line() {
     let condition = |text| RecordFilter::new(None, &[text]).unwrap_err();
     let regex = |text: &str| RecordFilter::new(Some(text), &[""; 0]).unwrap_err();
