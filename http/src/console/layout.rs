@@ -5,6 +5,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use maud::{DOCTYPE, Markup, html};
+use percent_encoding::{CONTROLS, utf8_percent_encode};
 
 use super::{assets, login, text::text};
 use crate::{caller::Caller, problem::Problem};
@@ -68,7 +69,7 @@ pub(super) fn page_or_problem(caller: &Caller, section: Section, page: Result<Re
 
 /// Redirects after a successful form submission, so that reloading does not repeat the action.
 pub(super) fn go_to(path: &str) -> Response {
-    (StatusCode::SEE_OTHER, [(header::LOCATION, path)]).into_response()
+    (StatusCode::SEE_OTHER, [(header::LOCATION, utf8_percent_encode(path, CONTROLS).to_string())]).into_response()
 }
 
 /// Renders a button for a reversible action that needs no confirmation. For other actions, see `confirm.rs`.

@@ -90,6 +90,7 @@ async fn the_console_filters_and_shows_the_current_value_of_a_key() {
         assert_eq!(api.get(&format!("{PAGE}?{}", query.replace('>', "%3E"))).await.status, 400, "{query}");
     }
     assert_eq!(api.get(&format!("{PAGE}/filter?grep=a")).await.header("location"), format!("{PAGE}?grep=a"));
+    assert_eq!(api.get(&format!("{PAGE}/filter?grep=ü")).await.header("location"), format!("{PAGE}?grep=%C3%BC"));
     api.post(&format!("{RECORDS}?key=k0&tombstone"), &[], "").await;
     assert!(api.get("/console/topics/logs?q=key:k0").await.text().contains("The key is deleted"));
     assert_eq!(api.get("/v1/topics/logs/storage").await.json()[1]["archived_bytes"], 0);
