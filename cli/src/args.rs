@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use clap::Args;
-use quorate_cluster_config::{Name, TopicName};
+use quorate_cluster_config::{Name, TopicName, parse_size};
 
 use crate::output::Format;
 use crate::target::Server;
@@ -58,7 +58,7 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
 
 /// `256KiB`, `1MB`, `4096`.
 pub(crate) fn size(text: &str) -> Result<ByteSize, String> {
-    text.parse().map_err(|_| "expected a size such as 4096, 256KiB or 1MB".to_owned())
+    parse_size(text).map(ByteSize).ok_or_else(|| "expected a size such as 4096, 256KiB or 1MB".to_owned())
 }
 
 /// The keyword for no limit.
@@ -82,8 +82,7 @@ pub(crate) fn duration_limit(text: &str) -> Result<Limit<Duration>, String> {
 pub(crate) fn size_limit(text: &str) -> Result<Limit<ByteSize>, String> {
     match text {
         UNLIMITED => Ok(Limit(None)),
-        _ => text
-            .parse()
+        _ => size(text)
             .map(|size| Limit(Some(size)))
             .map_err(|_| format!("expected a size such as 10GiB, 500MB or {UNLIMITED}")),
     }

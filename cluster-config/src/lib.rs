@@ -70,7 +70,7 @@ pub use node_key::NodeKey;
 #[doc(hidden)]
 pub use rate_limiter::RateLimiter;
 pub use resources::Resources;
-pub use text::duration::format_period;
+pub use text::{duration::format_period, size::parse_size};
 pub use timeline::{Timeline, Version};
 pub use topic::TopicConfig;
 pub use topic_name::{DEFAULT_STREAM, SYSTEM_STREAM, TopicName, TopicNameError};

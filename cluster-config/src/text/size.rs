@@ -17,6 +17,17 @@ pub(crate) fn format(bytes: u64) -> String {
     }
 }
 
+/// Parses a size such as `4096`, `256KiB` or `1.5 GB`, and returns it in bytes. A fraction needs a unit.
+#[must_use]
+pub fn parse_size(text: &str) -> Option<u64> {
+    if text.contains('.') && !text.contains(char::is_alphabetic) {
+        return None;
+    }
+    // A size that was copied from a web page may contain a no-break space.
+    let size: ByteSize = text.replace(char::is_whitespace, " ").parse().ok()?;
+    Some(size.as_u64())
+}
+
 pub(crate) fn serialize<S: Serializer>(bytes: &u64, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(&format(*bytes))
 }
@@ -44,8 +55,7 @@ impl de::Visitor<'_> for SizeVisitor {
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<u64, E> {
-        let size: ByteSize = text.parse().map_err(|_| E::invalid_value(de::Unexpected::Str(text), &self))?;
-        Ok(size.as_u64())
+        parse_size(text).ok_or_else(|| E::invalid_value(de::Unexpected::Str(text), &self))
     }
 }
 
@@ -74,7 +84,7 @@ mod tests {
 
     #[test]
     fn the_usual_spellings_are_read() {
-        for text in ["4MiB", "4 MiB", "4mib", "4194304", "4194304B", "4096KiB"] {
+        for text in ["4MiB", "4 MiB", "4\u{a0}MiB", "4mib", "4194304", "4194304B", "4096KiB"] {
             assert_eq!(read(text).unwrap(), 4 << 20, "{text}");
         }
         assert_eq!(read("4MB").unwrap(), 4_000_000);
@@ -83,7 +93,7 @@ mod tests {
 
     #[test]
     fn what_is_no_size_is_refused_with_an_example() {
-        for text in ["", "MiB", "-1", "4 parsecs", "1.2.3MiB", "1e9"] {
+        for text in ["", "MiB", "-1", "4 parsecs", "1.2.3MiB", "1e9", "1.5", "1.5 "] {
             assert!(read(text).unwrap_err().contains("expected a size such as \"256MiB\""), "{text:?}");
         }
         let negative: I64Deserializer<Error> = (-1i64).into_deserializer();

@@ -4,8 +4,7 @@
 use std::marker::PhantomData;
 
 use axum::extract::{FromRequest, Request};
-use bytesize::ByteSize;
-use quorate_cluster_config::decode_text;
+use quorate_cluster_config::{decode_text, parse_size};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use utoipa::{
@@ -72,13 +71,12 @@ impl<T: PartialSchema> Fields<T> {
     pub(super) fn in_bytes(&self, name: &str) -> Result<Self, Problem> {
         let mut given = self.given.clone();
         if let Some(value @ Value::String(_)) = given.get_mut(name) {
-            let size = value.as_str().and_then(|text| text.parse::<ByteSize>().ok());
-            let size = size.ok_or_else(|| {
+            let size = value.as_str().and_then(parse_size).ok_or_else(|| {
                 Problem::malformed(format!(
                     "{name} is {value}, which is not a valid size: use a value such as \"256MiB\""
                 ))
             })?;
-            *value = size.as_u64().into();
+            *value = size.into();
         }
         Ok(Self { given, of: PhantomData })
     }
