@@ -37,7 +37,8 @@ pub(super) fn compress(plain: &[u8], head_size: usize) -> Result<Vec<u8>, String
     // Blocks of 64 KiB, as Kafka clients write them, so that a reader needs no more memory than that at once.
     let info = FrameInfo::new().block_mode(BlockMode::Independent).block_size(BlockSize::Max64KB);
     let mut encoder = FrameEncoder::with_frame_info(info, output);
-    encoder.write_all(plain).map_err(|error| error.to_string())?;
+    // Without the flush, a frame of one block would get a content size: eight bytes that no reader needs.
+    encoder.write_all(plain).and_then(|()| encoder.flush()).map_err(|error| error.to_string())?;
     encoder.finish().map_err(|error| error.to_string())
 }
 
@@ -236,13 +237,14 @@ mod tests {
 
     #[test]
     fn others_can_read_our_frames() {
-        let plain = text(200_000);
-        let compressed = compress(&plain, 3).unwrap();
-        // FLG: version 1, independent blocks. BD: 64 KiB. Then the header checksum, the same from all Kafka clients.
-        assert_eq!(compressed[..10], [0, 0, 0, 0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82]);
-        let mut read = Vec::new();
-        FrameDecoder::new(&compressed[3..]).read_to_end(&mut read).unwrap();
-        assert_eq!(read, plain);
+        for plain in [0, 100, 200_000].map(text) {
+            let compressed = compress(&plain, 3).unwrap();
+            // FLG: version 1, independent blocks. BD: 64 KiB. Then the header checksum, as from all Kafka clients.
+            assert_eq!(compressed[..10], [0, 0, 0, 0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82]);
+            let mut read = Vec::new();
+            FrameDecoder::new(&compressed[3..]).read_to_end(&mut read).unwrap();
+            assert_eq!(read, plain);
+        }
     }
 
     #[test]
