@@ -172,6 +172,12 @@ def test(folder, cluster, kept, work):
                 scenario.send(driver, f"after-node-{node}")
                 scenario.commit(driver)
 
+        if client.name in NEEDS_GROUP_COORDINATOR:
+            driver.kill()
+            driver = Driver(scenario)
+            scenario.begin(driver, "after-failovers")
+            scenario.commit(driver)
+
         # Readers must reach the end of partitions that end with aborted records.
         scenario.begin(driver, "last")
         driver.do("abort")
