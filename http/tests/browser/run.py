@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Uses the console in a real browser, on clusters of its own: runs the test_*.py beside this file.
 
-It needs Python 3.11, chromium, chromedriver and axe (see look.py). BASE_PORT in the environment moves all ports.
+It needs Python 3.15, chromium, chromedriver and axe (see look.py). BASE_PORT in the environment moves all ports.
 """
 
 import argparse
