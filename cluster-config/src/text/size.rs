@@ -20,8 +20,8 @@ pub(crate) fn format(bytes: u64) -> String {
 /// Parses a size such as `4096`, `256KiB` or `1.5 GB`, and returns it in bytes. A fraction needs a unit.
 #[must_use]
 pub fn parse_size(text: &str) -> Option<u64> {
-    if text.contains('.') && !text.contains(char::is_alphabetic) {
-        return None;
+    if !text.contains(char::is_alphabetic) {
+        return text.trim().parse().ok();
     }
     // A size that was copied from a web page may contain a no-break space.
     let size: ByteSize = text.replace(char::is_whitespace, " ").parse().ok()?;
@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn what_is_no_size_is_refused_with_an_example() {
-        for text in ["", "MiB", "-1", "4 parsecs", "1.2.3MiB", "1e9", "1.5", "1.5 "] {
+        for text in ["", "MiB", "-1", "4 parsecs", "1.2.3MiB", "1e9", "1.5", "1.5 ", "18446744073709551616"] {
             assert!(read(text).unwrap_err().contains("expected a size such as \"256MiB\""), "{text:?}");
         }
         let negative: I64Deserializer<Error> = (-1i64).into_deserializer();
