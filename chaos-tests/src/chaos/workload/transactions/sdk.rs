@@ -10,12 +10,14 @@ use tokio::time::{sleep, timeout};
 use super::{GIVE_UP_AFTER, Range, STALL, Script, Step, Transactor, group_of, readers::read, transaction_timeout};
 use crate::{
     chaos::{
-        cluster::connect,
+        cluster::{ROUND_TRIP, connect},
         workload::{Process, TIMEOUT, consumers},
     },
     history::{ClientKind, Ending},
 };
 
+/// The shortest timeout that suits the distance between nodes. At the longest supported one, this is the default.
+const TIMEOUT_ROUND_TRIPS: u32 = 33;
 const SESSION_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_WAIT: Duration = Duration::from_millis(200);
 /// The maximum number of polls in a transaction. Each returns records of one partition.
@@ -30,7 +32,8 @@ pub(super) struct SdkClient {
 
 impl SdkClient {
     pub(super) async fn new(process: Process, topic: TopicName) -> Result<Self, String> {
-        Ok(Self { client: connect(&process.servers, TIMEOUT).await?, process, topic, current: None })
+        let timeout = TIMEOUT.max(ROUND_TRIP.get().copied().unwrap_or_default() * TIMEOUT_ROUND_TRIPS);
+        Ok(Self { client: connect(&process.servers, timeout).await?, process, topic, current: None })
     }
 }
 
