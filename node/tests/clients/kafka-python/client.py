@@ -1,5 +1,6 @@
 import os
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import kafka
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
@@ -54,15 +55,27 @@ def join():
                          session_timeout_ms=6000, heartbeat_interval_ms=500)
 
 
+def share(*members):
+    """Polls the members until each has its share of the partitions.
+
+    Each has its own thread, because kafka-python discards a join that completes between two polls. A leader then joins again, which
+    starts another rebalance, so members that take turns in one thread can rebalance indefinitely.
+    """
+    def poll_until_shared(member):
+        while any(len(each.assignment()) != PARTITIONS // len(members) for each in members):
+            poll("grouped", member)
+
+    with ThreadPoolExecutor(len(members)) as threads:
+        list(threads.map(poll_until_shared, members))
+
+
 def read_as_group(count):
     one = join()
     while count > 0:
         count -= poll("grouped", one)
     one.commit()
     two = join()
-    while not len(one.assignment()) == len(two.assignment()) == PARTITIONS // 2:
-        poll("grouped", one)
-        poll("grouped", two)
+    share(one, two)
     print("shared", *(",".join(str(place.partition) for place in member.assignment()) for member in (one, two)))
     one.close()
     two.close()
