@@ -70,7 +70,10 @@ def offsets(cluster, topic, partitions):
     """Returns the first offsets and the end offsets, or nothing while a partition is unavailable."""
     queries = [[f"-t{topic}:{partition}:{time}" for partition in range(partitions)] for time in (-2, -1)]
     found = [topics.kcat(cluster, "-Q", *query) for query in queries]
-    return [] if any(one.returncode for one in found) else [line for one in found for line in sorted(one.stdout.splitlines())]
+    if any(one.returncode for one in found):
+        return []
+    # Each line reads `TOPIC [PARTITION] offset OFFSET`.
+    return [int(line.split()[-1]) for one in found for line in sorted(one.stdout.splitlines())]
 
 
 def dump(cluster, topic):
