@@ -65,14 +65,22 @@ def authorities() -> bytes:
     return b"".join(path.read_bytes().rstrip() + b"\n" for path in paths)
 
 
+def libraries(programs: list[Path], machine: str) -> dict[str, bytes]:
+    """The loader and the shared libraries of the programs, by their paths in the image."""
+    ldd = ["ldd"] if machine == os.uname().machine else [f"qemu-{machine}-static", "-E", "LD_TRACE_LOADED_OBJECTS=1"]
+    listed = "".join(subprocess.check_output([*ldd, program], text=True) for program in programs)
+    # A library is listed as `NAME => PATH`, and the loader by its path, which it must keep.
+    sources = {name or path: Path(path) for name, path in re.findall(r"(?:(\S+) => )?(/\S+) \(", listed)}
+    # The image has no ld.so.cache, so its loader does not search other directories, such as that of a separately installed GCC.
+    directory = sources["libc.so.6"].parent
+    return {str(directory / name).lstrip("/"): source.read_bytes() for name, source in sources.items()}
+
+
 def files(tree: Path) -> dict[str, bytes]:
     """All files of the image by their paths, and their contents."""
     programs = [tree / "bin" / name for name in ("quorate", "quorate-node")]
     found = {f"usr/bin/{program.name}": program.read_bytes() for program in programs}
-    # The loader and the libraries stay where the programs look for them.
-    ldd = ["ldd"] if tree.name == os.uname().machine else [f"qemu-{tree.name}-static", "-E", "LD_TRACE_LOADED_OBJECTS=1"]
-    needed = "".join(subprocess.check_output([*ldd, program], text=True) for program in programs)
-    found |= {library.lstrip("/"): Path(library).read_bytes() for library in re.findall(r"/\S+\.so\S*", needed)}
+    found |= libraries(programs, tree.name)
     found["etc/ssl/certs/ca-certificates.crt"] = authorities()
     licences = {name: tree / "share/doc/quorate" / name for name in ("LICENSE", "licences.txt")}
     licences["glibc.txt"] = Path("/usr/share/doc/libc6/copyright")
