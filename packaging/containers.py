@@ -73,7 +73,8 @@ class Host:
         manifest = json.loads((self.work / "manifest.json").read_bytes())[0]
         self.config = json.loads((self.work / manifest["Config"]).read_bytes())["config"]
         with tarfile.open(self.work / manifest["Layers"][0]) as layer:
-            layer.extractall(self.image, numeric_owner=True)
+            # The default filter would discard owners and modes, which a container engine keeps.
+            layer.extractall(self.image, numeric_owner=True, filter="fully_trusted")
         self.names = self.image / "etc/hosts"
         self.names.write_text("127.0.0.1 localhost\n", "utf-8")
         sh(f"mount -t tmpfs tmpfs /run; mount --bind {self.names} /etc/hosts; ip link set lo up")
