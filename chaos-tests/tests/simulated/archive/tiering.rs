@@ -1,6 +1,7 @@
 //! Topics that keep only their tail on disk.
 
-use quorate::ServeFrom;
+use quorate::{OffsetQuery, ServeFrom, TimeKind};
+use quorate_faulty_vfs::{Fault, Filter};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
@@ -89,6 +90,31 @@ async fn readers_do_not_notice_that_records_have_left_the_disks() {
         source.cluster.nodes[node].start();
         source.cluster.wait_until_up().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lookups_by_time_find_records_while_they_leave_the_disks() {
+    let source = Source::start(&[], HOUR).await;
+    let client = source.tiered().await;
+    let topic = name(TOPIC);
+    let limit = |bytes: i64| TopicAlteration::default().option("local.retention.bytes", bytes);
+    client.alter_topic(&topic, &limit(-1)).await.unwrap();
+    fill(&client, 0..30).await;
+    source.point(ArchiveRequest::Now).await;
+    // A purge moves the start of the log at once, and deletes the segments after a sync.
+    for node in &source.cluster.nodes {
+        node.disk().unwrap().inject(Filter::syncs(), Fault::Slow { min: SECOND / 10, max: SECOND / 10 });
+    }
+    client.alter_topic(&topic, &limit(1)).await.unwrap();
+    let look_up = async |kind| {
+        while largest_log(&client).await > 2 * SEGMENT {
+            let found = client.offset_by(&topic, 0, OffsetQuery::AtTime { ms: 1_000 }, kind).await.unwrap();
+            assert_eq!(found, 0, "{kind:?}");
+            tokio::time::sleep(SECOND / 50).await;
+        }
+    };
+    let both = async { tokio::join!(look_up(TimeKind::Timestamp), look_up(TimeKind::Arrival)) };
+    tokio::time::timeout(WITHIN, both).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

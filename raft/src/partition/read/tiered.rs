@@ -173,7 +173,11 @@ impl PartitionReplica {
 
     /// Returns the first segment of this replica's log if earlier retained records are in the archive.
     pub(in crate::partition) fn first_after_released(&self, log_start_offset: u64) -> Option<SegmentInfo> {
-        let first = self.raft.store().log().segments().first().copied()?;
+        let log = self.raft.store().log();
+        let segments = log.segments();
+        // Purged segments are listed until the purge is durable, but reads already skip them.
+        let start = log.start();
+        let first = segments.into_iter().rfind(|segment| segment.base_index <= start.index)?;
         let released = self.machine.inspect(|committed| committed.chain.released_end());
         (first.base_offset.min(released.offset) > log_start_offset).then_some(first)
     }
