@@ -48,6 +48,8 @@ const RULES: &[(&str, Mode)] = &[
     ("chaos-tests/tests/simulated paused_node::a_pause_of_one_node", Punctual),
     // Late wake-ups extend the timeout of a leadership transfer, and the lagging node catches up meanwhile.
     ("chaos-tests/tests/simulated drain::a_drain_goes_past_what_lags", Punctual),
+    // It needs one leader throughout, and late wake-ups can depose it.
+    ("node/tests/kafka racks::a_follower_serves_the_clients", Punctual),
     // These compare the clock with injected delays.
     ("chaos-tests/src proxy::tests::delay_adds", Punctual),
     ("log-engine/faults/tests/disk errors::a_slow_disk", Punctual),

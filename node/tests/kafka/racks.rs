@@ -82,7 +82,7 @@ async fn a_follower_serves_the_clients_in_its_rack() {
     assert_eq!((redirected.preferred_read_replica, records(&redirected)), (follower.id, Vec::new()));
     for rack in ["", "elsewhere", &far] {
         let served = leader.fetch(rack, 0).await;
-        assert_eq!((served.preferred_read_replica, records(&served).len()), (-1, 1), "{rack}");
+        assert_eq!((served.preferred_read_replica, records(&served).len()), (-1, 1), "{rack}: {served:?}");
         assert_eq!(follower.fetch(rack, 0).await.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER, "{rack}");
     }
     let waiting = follower.client.send(FETCH, &from_rack(&near, 1, PATIENCE)).await;
