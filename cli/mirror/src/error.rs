@@ -27,8 +27,8 @@ pub enum MirrorError {
     Incomplete(String),
     /// The source has records that writable topics have never received.
     #[error(
-        "{situation} these offsets of the source were not copied: {}; if the topic was promoted, stop the producers of \
-         the source, and produce those records here again",
+        "{situation} these offsets of the source were not copied: {}; stop the producers of the source, then copy \
+         topics that do not exist here with `quorate mirror run`, and produce the records of promoted topics again",
         listed(ranges)
     )]
     Stranded {

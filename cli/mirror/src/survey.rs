@@ -12,8 +12,12 @@ use quorate::{
     mirror::{MirrorInfo, Mirrors},
     topic_options::MIRROR_SOURCE,
 };
+use quorate_kafka_client::{Cluster, Topic};
 
-use crate::{Mirror, MirrorError, REQUESTS_IN_FLIGHT_MAX, configs::SourceConfigs, identity::SourceId, time::now_ms};
+use crate::{
+    Mirror, MirrorError, REQUESTS_IN_FLIGHT_MAX, configs::SourceConfigs, error::listed, identity::SourceId,
+    time::now_ms,
+};
 
 /// A topic in the source.
 #[derive(Clone, Debug)]
@@ -73,12 +77,9 @@ impl Mirror {
     pub(crate) async fn survey(&self) -> Result<Vec<Surveyed>, MirrorError> {
         let cluster = self.source.cluster().await?;
         let mirrors = self.mirrors().list().await?;
-        let is_selected = |name: &TopicName| self.selection.has_topic(name);
-        let topics = cluster.topics.iter().filter(|topic| !topic.is_internal);
-        let topics = topics.filter_map(|topic| Some((topic.name.parse().ok().filter(is_selected)?, topic)));
-        let topics: BTreeMap<TopicName, _> = topics.collect();
-        let is_of_source = |mirror: &&MirrorInfo| SourceId::of(&mirror.options).check_cluster(&cluster.id).is_ok();
-        let mirrored = mirrors.iter().filter(is_of_source).map(|mirror| mirror.name.clone()).filter(is_selected);
+        let mirrored = self.selected_mirrors(&cluster, &mirrors);
+        let is_selected = |name: &TopicName| self.selection.has_topic(name) || mirrored.contains(name);
+        let topics: BTreeMap<_, _> = user_topics(&cluster).filter(|(name, _)| is_selected(name)).collect();
         let names: BTreeSet<TopicName> =
             topics.keys().cloned().chain(mirrored).chain(self.selection.named_topics()).collect();
         let source_names: Vec<String> = topics.values().map(|topic| topic.name.clone()).collect();
@@ -107,6 +108,31 @@ impl Mirror {
         let surveyed: Vec<Surveyed> = stream::iter(lookups).buffered(REQUESTS_IN_FLIGHT_MAX).try_collect().await?;
         let marked = surveyed.into_iter().zip(is_of_other_cluster);
         Ok(marked.map(|(topic, is_of_other_cluster)| Surveyed { is_of_other_cluster, ..topic }).collect())
+    }
+
+    fn selected_mirrors(&self, source: &Cluster, mirrors: &[MirrorInfo]) -> BTreeSet<TopicName> {
+        let is_of_source = |mirror: &&MirrorInfo| SourceId::of(&mirror.options).check_cluster(&source.id).is_ok();
+        let names = mirrors.iter().filter(is_of_source).map(|mirror| &mirror.name);
+        names.filter(|name| self.selection.matches(name)).cloned().collect()
+    }
+
+    /// Returns a warning if topics of the source match a wildcard, but are [not selected](crate::Selection::has_topic).
+    ///
+    /// # Errors
+    /// If a cluster cannot be reached.
+    pub async fn omission_warning(&self) -> Result<Option<String>, MirrorError> {
+        let cluster = self.source.cluster().await?;
+        let mirrored = self.selected_mirrors(&cluster, &self.mirrors().list().await?);
+        let matching = user_topics(&cluster).map(|(name, _)| name).filter(|name| self.selection.matches(name));
+        let omitted: Vec<_> =
+            matching.filter(|name| !self.selection.has_topic(name) && !mirrored.contains(name)).collect();
+        Ok((!omitted.is_empty()).then(|| {
+            format!(
+                "these topics are omitted, because their names begin with two underscores: {}; to include them, give \
+                 their names or '__*'",
+                listed(omitted)
+            )
+        }))
     }
 
     /// Looks up a topic in each cluster whose listing does not have it.
@@ -227,6 +253,12 @@ impl Mirror {
         let source = mirror.options.get(MIRROR_SOURCE).unwrap_or_default();
         self.target.alter_topic(&mirror.name, &alteration.option(MIRROR_SOURCE, source)).await
     }
+}
+
+/// Returns the topics of the source that it does not mark as internal.
+pub(crate) fn user_topics(source: &Cluster) -> impl Iterator<Item = (TopicName, &Topic)> {
+    let topics = source.topics.iter().filter(|topic| !topic.is_internal);
+    topics.filter_map(|topic| Some((topic.name.parse().ok()?, topic)))
 }
 
 /// Checks that a mirror can have as many partitions as its source.

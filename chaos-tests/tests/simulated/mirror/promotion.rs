@@ -10,7 +10,7 @@ use quorate_fake_kafka::{Format, GroupKind};
 use quorate_mirror::{MirrorError, Promoted, Selection, UncopiedGroups, force_promotion};
 use tokio::time::timeout;
 
-use super::{Setup, WITHIN, name, records};
+use super::{Copier, Setup, WITHIN, name, records};
 
 const QUIET_TIME: Duration = Duration::from_millis(200);
 
@@ -62,7 +62,7 @@ async fn a_promotion_requires_a_complete_copy_of_an_unused_source() {
     kafka.commit_pending_offset("billing", "orders", 0, 6, "");
     setup.assert_refused("group billing", || {}).await;
     kafka.end_pending_offsets("billing", true);
-    setup.assert_refused("2 in the source", || kafka.add_partitions("orders", 1)).await;
+    setup.assert_refused("new topics or partitions: orders", || kafka.add_partitions("orders", 1)).await;
     if crate::is_real_time() {
         return;
     }
@@ -91,6 +91,35 @@ async fn a_promotion_requires_a_complete_copy_of_an_unused_source() {
     assert_eq!(setup.promote_while(|| {}).await.unwrap().promoted_earlier, [name("orders")]);
     setup.mirror().run(drop).await.unwrap();
     assert_eq!(kafka.write_request_count(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_promotion_notices_changes_to_selected_topics_that_are_not_mirrors() {
+    let setup = Setup::new(1).await;
+    let kafka = &setup.kafka;
+    let mirror = setup.mirror_of(&["orders*"]);
+    kafka.create_topic("orders.old", 1);
+    kafka.partition("orders.old", 0).append(&records(0..1));
+    setup.source().append(&records(0..1));
+    let copier = Copier::start(mirror.clone());
+    setup.wait_for_copy().await;
+    setup.wait_for_copy_of("orders.old", 0).await;
+    drop(copier);
+    setup.mirror_of(&["orders.old"]).promote(QUIET_TIME, |_| {}).await.unwrap();
+
+    let refusal = async |change: &dyn Fn()| mirror.promote(QUIET_TIME, |_| change()).await.unwrap_err().to_string();
+    let error = refusal(&|| _ = kafka.create_topic("orders.new", 1)).await;
+    assert!(error.contains("new topics or partitions: orders.new;"), "{error}");
+    let error = refusal(&|| {}).await;
+    assert!(error.contains("topic orders.new: it has not been copied"), "{error}");
+    kafka.delete_topic("orders.new");
+    let error = refusal(&|| _ = kafka.partition("orders.old", 0).append(&records(1..3))).await;
+    assert!(
+        error.starts_with("nothing was promoted") && error.contains("1 to 2 in partition 0 of orders.old"),
+        "{error}"
+    );
+    kafka.add_partitions("orders", 1);
+    setup.assert_refused("2 in the source", || {}).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -210,4 +239,31 @@ async fn a_group_whose_offset_is_beyond_the_end_is_not_said_to_continue_where_it
     let promoted = setup.promote_while(|| {}).await.unwrap();
     assert_eq!(promoted.groups, ["billing".parse().unwrap()]);
     assert_eq!(promoted.groups_beyond_end, ["ahead".parse().unwrap()]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wildcard_selects_a_name_with_two_underscores_once_it_is_a_mirror() {
+    for is_forced in [false, true] {
+        let setup = Setup::new(1).await;
+        setup.kafka.create_topic("__own", 1);
+        setup.kafka.create_topic("__canary", 1);
+        setup.kafka.partition("__own", 0).append(&records(0..1));
+        setup.source().append(&records(0..1));
+        let all = setup.mirror_of(&["*/*"]);
+        assert!(all.omission_warning().await.unwrap().unwrap().contains(": __canary, __own;"));
+        let _copier = Copier::start(setup.mirror_of(&["*/*", "__own"]));
+        setup.wait_for_copy().await;
+        setup.wait_for_copy_of("__own", 0).await;
+        assert!(all.omission_warning().await.unwrap().unwrap().contains(": __canary;"));
+        assert_eq!(setup.mirror().omission_warning().await.unwrap(), None);
+        let mut promoted = match is_forced {
+            false => all.promote(QUIET_TIME, |_| {}).await.unwrap().topics,
+            true => {
+                let forced = force_promotion(&setup.client, &all.selection).await.unwrap();
+                forced.into_iter().map(|topic| topic.name).collect()
+            }
+        };
+        promoted.sort();
+        assert_eq!(promoted, [name("__own"), name("orders")]);
+    }
 }

@@ -74,28 +74,11 @@ impl Mirror {
         waiting: impl FnOnce(&UncopiedGroups),
     ) -> Result<Promoted, MirrorError> {
         let candidates = self.candidates().await?;
-        let mut missing = candidates.writable.iter().filter(|(_, topic)| topic.partitions == 0);
-        let missing = missing.next().map(|(name, _)| {
-            not_ready(name, "it has not been copied; run `quorate mirror run --from HOST:PORT TOPIC`")
-        });
-        let has_promoted = candidates.writable.values().any(|topic| topic.partitions > 0);
-        // After a failover, the topics that were not copied are among the losses to list.
-        let missing = match missing {
-            Some(missing) if !candidates.mirrors.is_empty() || !has_promoted => return Err(missing),
-            missing => missing,
-        };
+        self.check_writable(&candidates).await?;
         let mut promoted =
             Promoted { promoted_earlier: candidates.writable.keys().cloned().collect(), ..Promoted::default() };
-        let ranges = self.stranded(&candidates.writable).await?;
-        if !ranges.is_empty() {
-            let situation = match candidates.mirrors.is_empty() {
-                true => "no selected topic is a mirror, and",
-                false => "nothing was promoted: select only mirrors: for other topics,",
-            };
-            return Err(MirrorError::Stranded { situation, ranges });
-        }
         if candidates.mirrors.is_empty() {
-            return missing.map_or(Ok(promoted), Err);
+            return Ok(promoted);
         }
         let counts = candidates.partition_counts();
         let before = SourceState::read(self, &counts).await?;
@@ -111,6 +94,7 @@ impl Mirror {
         state.check_unchanged_since(&before).map_err(MirrorError::NotReady)?;
         state.check_unused(self).await?;
         let candidates = self.with_final_configs(&counts).await?;
+        self.check_writable(&candidates).await?;
         self.check_complete(&candidates, &state).await?;
         let mut local_groups = self.copy_final_offsets(&candidates, &before).await?;
         local_groups.extend(uncopied.local);
@@ -171,6 +155,29 @@ impl Mirror {
             ));
         }
         Ok(candidates)
+    }
+
+    /// Checks that the selected topics that are not mirrors exist here, and have all records of the source.
+    async fn check_writable(&self, candidates: &Candidates) -> Result<(), MirrorError> {
+        let mut missing = candidates.writable.iter().filter(|(_, topic)| topic.partitions == 0);
+        let missing = missing.next().map(|(name, _)| {
+            not_ready(name, "it has not been copied; run `quorate mirror run --from HOST:PORT TOPIC`")
+        });
+        let has_promoted = candidates.writable.values().any(|topic| topic.partitions > 0);
+        // After a failover, the topics that were not copied are among the losses to list.
+        let missing = match missing {
+            Some(missing) if !candidates.mirrors.is_empty() || !has_promoted => return Err(missing),
+            missing => missing,
+        };
+        let ranges = self.stranded(&candidates.writable).await?;
+        if ranges.is_empty() {
+            return missing.map_or(Ok(()), Err);
+        }
+        let situation = match candidates.mirrors.is_empty() {
+            true => "no selected topic is a mirror, and",
+            false => "nothing was promoted: select only mirrors: for other topics,",
+        };
+        Err(MirrorError::Stranded { situation, ranges })
     }
 
     async fn check_not_stopped(&self, candidates: &Candidates) -> Result<(), MirrorError> {

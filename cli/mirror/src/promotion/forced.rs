@@ -49,11 +49,11 @@ pub struct ForcedPartition {
 pub async fn force_promotion(target: &Client, selection: &Selection) -> Result<Vec<Forced>, MirrorError> {
     let mirrors = Mirrors::of(target);
     let mut selected = mirrors.list().await?;
-    selected.retain(|mirror| selection.has_topic(&mirror.name));
+    selected.retain(|mirror| selection.matches(&mirror.name));
     for name in selection.named_topics() {
         target.topic(&name).await?;
     }
-    if selected.is_empty() && !target.topics().await?.iter().any(|topic| selection.has_topic(&topic.name)) {
+    if selected.is_empty() && !target.topics().await?.iter().any(|topic| selection.matches(&topic.name)) {
         return Err(MirrorError::NoTopics(
             "no topic matches; list the mirrors with `quorate mirror status`".to_owned(),
         ));

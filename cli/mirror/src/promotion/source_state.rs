@@ -6,7 +6,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use quorate::{Name, PartitionIndex, TopicName};
 use quorate_kafka_client::Bounds;
 
-use crate::{Mirror, MirrorError, error::listed, groups::SourceGroups};
+use crate::{Mirror, MirrorError, error::listed, groups::SourceGroups, survey::user_topics};
 
 /// A partition of the source.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,6 +23,8 @@ impl std::fmt::Display for SourcePartition {
 
 /// The ends of partitions, and the offsets of groups in them.
 pub(super) struct SourceState {
+    /// The numbers of partitions of all selected topics, including those that are not mirrors.
+    selected: BTreeMap<TopicName, u32>,
     pub(super) ends: BTreeMap<SourcePartition, Bounds>,
     pub(super) groups: SourceGroups,
 }
@@ -30,9 +32,13 @@ pub(super) struct SourceState {
 impl SourceState {
     /// Reads the state of topics with these numbers of partitions.
     pub(super) async fn read(mirror: &Mirror, topics: &BTreeMap<TopicName, u32>) -> Result<Self, MirrorError> {
+        let cluster = mirror.source.cluster().await?;
+        let is_selected = |name: &TopicName| mirror.selection.has_topic(name) || topics.contains_key(name);
+        let selected = user_topics(&cluster).filter(|(name, _)| is_selected(name));
+        let selected = selected.map(|(name, topic)| (name, topic.partitions)).collect();
         let ends = read_ends(mirror, topics).await?;
         let groups = mirror.read_groups(&topics.keys().map(ToString::to_string).collect()).await?;
-        Ok(Self { ends, groups })
+        Ok(Self { selected, ends, groups })
     }
 
     /// Returns true if a group has an offset beyond the end of a partition.
@@ -81,6 +87,14 @@ impl SourceState {
 
     /// Checks that this state equals an earlier one.
     pub(super) fn check_unchanged_since(&self, before: &Self) -> Result<(), String> {
+        let grown = self.selected.iter().filter(|(name, count)| before.selected.get(*name) < Some(count));
+        let grown: Vec<_> = grown.map(|(name, _)| name).collect();
+        if !grown.is_empty() {
+            return Err(format!(
+                "the source has new topics or partitions: {}; stop the applications, and run the command again",
+                listed(grown)
+            ));
+        }
         let end_before = |partition| before.ends.get(partition).map(|bounds| bounds.high_watermark);
         let moved =
             self.ends.iter().filter(|(partition, bounds)| end_before(*partition) != Some(bounds.high_watermark));

@@ -38,7 +38,7 @@ pub(crate) async fn run(context: &Context, command: MirrorCommand) -> Result<(),
 /// The source, and what to take from it.
 #[derive(Debug, Args)]
 struct SourceArgs {
-    /// Topics, or prefixes such as 'price*'; '*' is all topics
+    /// Topics, or prefixes such as 'price*'; '*' is all mirrors, and all topics that do not begin with __
     #[arg(value_name = "TOPIC", required = true, value_parser = topic_pattern)]
     topics: Vec<TopicPattern>,
     /// Brokers of the source: Apache Kafka, or another Quorate cluster [default: bootstrap.servers in --source-config]
@@ -75,7 +75,11 @@ impl SourceArgs {
             return Err(Failure::Usage("the source is missing; give its brokers with --from HOST:PORT".to_owned()));
         }
         let target = context.with_timeout_default(REQUEST_TIMEOUT).connect().await?;
-        Ok(Mirror::new(KafkaClient::new(brokers, config), target, self.selection()))
+        let mirror = Mirror::new(KafkaClient::new(brokers, config), target, self.selection());
+        if let Some(warning) = mirror.omission_warning().await? {
+            warn(&warning);
+        }
+        Ok(mirror)
     }
 }
 

@@ -46,7 +46,7 @@ pub(super) async fn run(context: &Context, args: StatusArgs) -> Result<(), Failu
     let client = context.connect().await?;
     let selects_all = args.topics.is_empty();
     let selection = Selection::new(args.topics, Vec::new());
-    let listing = MirrorView::list(&client, |name| selects_all || selection.has_topic(name));
+    let listing = MirrorView::list(&client, |name| selects_all || selection.matches(name));
     let mirrors = context.within("fetching the status of the mirrors", listing).await?;
     let is_listed = |name: &String| mirrors.iter().any(|mirror| mirror.topic == *name);
     if let Some(name) = selection.named_topics().map(|name| name.to_string()).find(|name| !is_listed(name)) {
