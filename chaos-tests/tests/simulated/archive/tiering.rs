@@ -105,11 +105,15 @@ async fn lookups_by_time_find_records_while_they_leave_the_disks() {
     for node in &source.cluster.nodes {
         node.disk().unwrap().inject(Filter::syncs(), Fault::Slow { min: SECOND / 10, max: SECOND / 10 });
     }
+    assert!(largest_log(&client).await > 2 * SEGMENT);
     client.alter_topic(&topic, &limit(1)).await.unwrap();
     let look_up = async |kind| {
-        while largest_log(&client).await > 2 * SEGMENT {
+        loop {
             let found = client.offset_by(&topic, 0, OffsetQuery::AtTime { ms: 1_000 }, kind).await.unwrap();
             assert_eq!(found, 0, "{kind:?}");
+            if largest_log(&client).await <= 2 * SEGMENT {
+                break;
+            }
             tokio::time::sleep(SECOND / 50).await;
         }
     };

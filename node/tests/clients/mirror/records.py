@@ -88,8 +88,15 @@ def copy_under_load(source, target, arguments):
             transact(producer, "live", numbered(number * 30, number * 30 + 30), number % 3 != 0)
 
     def advance():
-        before = offsets(target, "live", 3)
-        eventually("the mirror advances", lambda: offsets(target, "live", 3) > before, STEP_SECONDS)
+        before = []
+
+        def has_advanced():
+            nonlocal before
+            now = offsets(target, "live", 3)
+            before = before or now
+            return now > before
+
+        eventually("the mirror advances", has_advanced, STEP_SECONDS)
 
     with ThreadPoolExecutor() as pool:
         feeder = pool.submit(feed)
