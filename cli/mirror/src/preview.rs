@@ -11,7 +11,7 @@ use quorate::{ArchiveRequest, Grant, Name, NamePattern, TopicName, TopicOptions}
 use crate::{
     Mirror, MirrorError, REQUESTS_IN_FLIGHT_MAX,
     error::listed,
-    survey::{NOT_A_MIRROR, SourceTopic, Surveyed, TargetTopic, check_partition_count},
+    survey::{NOT_A_MIRROR, SourceTopic, Survey, Surveyed, TargetTopic, check_partition_count},
 };
 
 /// A `delete.retention.ms` below this is likely to stop a copy.
@@ -73,9 +73,9 @@ impl Mirror {
     /// # Errors
     /// If a cluster cannot be reached.
     pub async fn preview(&self) -> Result<Preview, MirrorError> {
-        let surveyed = self.survey().await?;
+        let Survey { topics: surveyed, omission } = self.survey().await?;
         let nodes = self.target.cluster_info().await?.nodes.len();
-        let mut preview = Preview { topics: Vec::new(), groups: Vec::new(), warnings: Vec::new() };
+        let mut preview = Preview { topics: Vec::new(), groups: Vec::new(), warnings: omission.into_iter().collect() };
         let rights = self.target.own_rights().await?;
         let lacks = |grant: String| {
             let is_held = Grant::parse(&grant).is_ok_and(|wanted| rights.hold(&wanted));

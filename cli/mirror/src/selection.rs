@@ -23,13 +23,13 @@ impl Selection {
         Self { excluded_groups, ..self }
     }
 
-    /// Returns true if a pattern matches the name. That is enough to select an existing mirror.
+    /// Returns true if a pattern matches the name. That is enough to select a topic that is or was a mirror.
     #[must_use]
     pub fn matches(&self, name: &TopicName) -> bool {
         !name.is_system() && self.topics.iter().any(|pattern| pattern.holds(name))
     }
 
-    /// Returns true if a topic is selected even if it has no mirror. A name that begins with two underscores needs a
+    /// Returns true if a topic is selected even if it was never copied. A name that begins with two underscores needs a
     /// pattern that does too: hosted services keep writing to such topics, which would prevent a promotion.
     #[must_use]
     pub fn has_topic(&self, name: &TopicName) -> bool {

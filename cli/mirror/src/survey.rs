@@ -53,7 +53,19 @@ pub(crate) struct Surveyed {
     pub(crate) target: TargetTopic,
 }
 
+/// The topics that match the patterns.
+pub(crate) struct Survey {
+    /// Those that are selected.
+    pub(crate) topics: Vec<Surveyed>,
+    /// A warning that names the others, if there are any.
+    pub(crate) omission: Option<String>,
+}
+
 impl Surveyed {
+    fn was_copied(&self) -> bool {
+        matches!(self.target, TargetTopic::Mirror(_) | TargetTopic::Promoted(_)) && !self.is_of_other_cluster
+    }
+
     /// Returns the topic in the source, unless it is not the one that the mirror was copied from.
     pub(crate) fn original(&self) -> Result<&SourceTopic, String> {
         let source = self.source.as_ref().map_err(String::clone)?;
@@ -74,12 +86,13 @@ impl Mirror {
     }
 
     /// Returns the selected topics of the source, the selected mirrors of that cluster, and all topics that are named.
-    pub(crate) async fn survey(&self) -> Result<Vec<Surveyed>, MirrorError> {
+    pub(crate) async fn survey(&self) -> Result<Survey, MirrorError> {
         let cluster = self.source.cluster().await?;
         let mirrors = self.mirrors().list().await?;
-        let mirrored = self.selected_mirrors(&cluster, &mirrors);
-        let is_selected = |name: &TopicName| self.selection.has_topic(name) || mirrored.contains(name);
-        let topics: BTreeMap<_, _> = user_topics(&cluster).filter(|(name, _)| is_selected(name)).collect();
+        let matches = |name: &TopicName| self.selection.matches(name);
+        let topics: BTreeMap<_, _> = user_topics(&cluster).filter(|(name, _)| matches(name)).collect();
+        let is_of_source = |mirror: &&MirrorInfo| SourceId::of(&mirror.options).check_cluster(&cluster.id).is_ok();
+        let mirrored = mirrors.iter().filter(is_of_source).map(|mirror| mirror.name.clone()).filter(matches);
         let names: BTreeSet<TopicName> =
             topics.keys().cloned().chain(mirrored).chain(self.selection.named_topics()).collect();
         let source_names: Vec<String> = topics.values().map(|topic| topic.name.clone()).collect();
@@ -107,32 +120,18 @@ impl Mirror {
         }
         let surveyed: Vec<Surveyed> = stream::iter(lookups).buffered(REQUESTS_IN_FLIGHT_MAX).try_collect().await?;
         let marked = surveyed.into_iter().zip(is_of_other_cluster);
-        Ok(marked.map(|(topic, is_of_other_cluster)| Surveyed { is_of_other_cluster, ..topic }).collect())
-    }
-
-    fn selected_mirrors(&self, source: &Cluster, mirrors: &[MirrorInfo]) -> BTreeSet<TopicName> {
-        let is_of_source = |mirror: &&MirrorInfo| SourceId::of(&mirror.options).check_cluster(&source.id).is_ok();
-        let names = mirrors.iter().filter(is_of_source).map(|mirror| &mirror.name);
-        names.filter(|name| self.selection.matches(name)).cloned().collect()
-    }
-
-    /// Returns a warning if topics of the source match a wildcard, but are [not selected](crate::Selection::has_topic).
-    ///
-    /// # Errors
-    /// If a cluster cannot be reached.
-    pub async fn omission_warning(&self) -> Result<Option<String>, MirrorError> {
-        let cluster = self.source.cluster().await?;
-        let mirrored = self.selected_mirrors(&cluster, &self.mirrors().list().await?);
-        let matching = user_topics(&cluster).map(|(name, _)| name).filter(|name| self.selection.matches(name));
-        let omitted: Vec<_> =
-            matching.filter(|name| !self.selection.has_topic(name) && !mirrored.contains(name)).collect();
-        Ok((!omitted.is_empty()).then(|| {
+        let marked = marked.map(|(topic, is_of_other_cluster)| Surveyed { is_of_other_cluster, ..topic });
+        let is_omitted =
+            |topic: &Surveyed| matches(&topic.name) && !self.selection.has_topic(&topic.name) && !topic.was_copied();
+        let (omitted, topics): (Vec<_>, Vec<_>) = marked.partition(is_omitted);
+        let omission = (!omitted.is_empty()).then(|| {
             format!(
                 "these topics are omitted, because their names begin with two underscores: {}; to include them, give \
-                 their names or '__*'",
-                listed(omitted)
+                 their names",
+                listed(omitted.iter().map(|topic| &topic.name))
             )
-        }))
+        });
+        Ok(Survey { topics, omission })
     }
 
     /// Looks up a topic in each cluster whose listing does not have it.

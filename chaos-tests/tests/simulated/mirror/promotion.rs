@@ -242,28 +242,34 @@ async fn a_group_whose_offset_is_beyond_the_end_is_not_said_to_continue_where_it
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wildcard_selects_a_name_with_two_underscores_once_it_is_a_mirror() {
+async fn a_wildcard_selects_a_name_with_two_underscores_once_it_was_copied() {
+    if crate::is_real_time() {
+        return;
+    }
     for is_forced in [false, true] {
         let setup = Setup::new(1).await;
         setup.kafka.create_topic("__own", 1);
-        setup.kafka.create_topic("__canary", 1);
         setup.kafka.partition("__own", 0).append(&records(0..1));
         setup.source().append(&records(0..1));
         let all = setup.mirror_of(&["*/*"]);
-        assert!(all.omission_warning().await.unwrap().unwrap().contains(": __canary, __own;"));
-        let _copier = Copier::start(setup.mirror_of(&["*/*", "__own"]));
+        assert!(all.preview().await.unwrap().warnings.concat().contains("underscores: __own;"));
+        let copier = Copier::start(setup.mirror_of(&["*/*", "__own"]));
         setup.wait_for_copy().await;
         setup.wait_for_copy_of("__own", 0).await;
-        assert!(all.omission_warning().await.unwrap().unwrap().contains(": __canary;"));
-        assert_eq!(setup.mirror().omission_warning().await.unwrap(), None);
-        let mut promoted = match is_forced {
-            false => all.promote(QUIET_TIME, |_| {}).await.unwrap().topics,
-            true => {
-                let forced = force_promotion(&setup.client, &all.selection).await.unwrap();
-                forced.into_iter().map(|topic| topic.name).collect()
-            }
+        setup.kafka.create_topic("__canary", 1);
+        copier.wait_for_line("underscores: __canary;").await;
+        let mut promoted = if is_forced {
+            let forced = force_promotion(&setup.client, &all.selection).await.unwrap();
+            forced.into_iter().map(|topic| topic.name).collect()
+        } else {
+            let promoted = all.promote(QUIET_TIME, |_| {}).await.unwrap();
+            assert!(promoted.omission.unwrap().contains("underscores: __canary;"));
+            promoted.topics
         };
         promoted.sort();
         assert_eq!(promoted, [name("__own"), name("orders")]);
+        setup.kafka.partition("__own", 0).append(&records(1..3));
+        let error = all.promote(QUIET_TIME, |_| {}).await.unwrap_err().to_string();
+        assert!(error.contains("1 to 2 in partition 0 of __own;"), "{error}");
     }
 }

@@ -15,7 +15,7 @@ use crate::{
     error::listed,
     identity::SourceId,
     partition::{TombstoneRetention, TopicRules},
-    survey::{NOT_A_MIRROR, SourceTopic, Surveyed, TargetTopic, check_partition_count},
+    survey::{NOT_A_MIRROR, SourceTopic, Survey, Surveyed, TargetTopic, check_partition_count},
     time::now_ms,
 };
 
@@ -31,7 +31,7 @@ const CHANGES_IN_FLIGHT_MAX: usize = 8;
 struct Applied {
     /// The reasons why topics are not copied.
     obstacles: Vec<String>,
-    /// The reasons why configs are not.
+    /// What else the user should know, such as configs that are not copied.
     warnings: Vec<String>,
     promoted: Vec<TopicName>,
     needs_retry: bool,
@@ -61,11 +61,11 @@ pub(super) struct Started {
 impl Copier<'_> {
     /// Applies the first survey. Returns `None` if all topics are promoted.
     pub(super) async fn start(&self) -> Result<Option<Started>, MirrorError> {
-        let mut surveyed = self.mirror.survey().await?;
-        if self.set_overrides(&surveyed).await? {
-            surveyed = self.mirror.survey().await?;
+        let mut survey = self.mirror.survey().await?;
+        if self.set_overrides(&survey.topics).await? {
+            survey = self.mirror.survey().await?;
         }
-        let Applied { obstacles, warnings, promoted, needs_retry } = self.apply(surveyed).await;
+        let Applied { obstacles, warnings, promoted, needs_retry } = self.apply(survey).await;
         if !promoted.is_empty() {
             self.note(format!("not copying the topics that are promoted: {}", listed(&promoted)));
         }
@@ -105,19 +105,20 @@ impl Copier<'_> {
                 drop(timeout(SURVEY_INTERVAL - RETRY_INTERVAL, self.survey_needed.notified()).await);
             }
             // The partitions say so if a cluster cannot be reached.
-            let Ok(surveyed) = self.mirror.survey().await else {
+            let Ok(survey) = self.mirror.survey().await else {
                 needs_retry = true;
                 continue;
             };
-            let applied = self.apply(surveyed).await;
+            let applied = self.apply(survey).await;
             needs_retry = applied.needs_retry;
             warnings.tell(&self.shared, [applied.obstacles, applied.warnings].concat());
         }
     }
 
-    async fn apply(&self, surveyed: Vec<Surveyed>) -> Applied {
-        let results = stream::iter(surveyed).map(|topic| self.apply_to(topic)).buffered(CHANGES_IN_FLIGHT_MAX);
-        results.fold(Applied::default(), |all, applied| async { all.add(applied) }).await
+    async fn apply(&self, survey: Survey) -> Applied {
+        let results = stream::iter(survey.topics).map(|topic| self.apply_to(topic)).buffered(CHANGES_IN_FLIGHT_MAX);
+        let first = Applied { warnings: survey.omission.into_iter().collect(), ..Applied::default() };
+        results.fold(first, |all, applied| async { all.add(applied) }).await
     }
 
     async fn apply_to(&self, mut topic: Surveyed) -> Applied {

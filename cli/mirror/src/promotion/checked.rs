@@ -39,6 +39,8 @@ pub struct Promoted {
     pub groups_beyond_end: Vec<Name>,
     /// The groups that keep offsets which they have committed in this cluster.
     pub local_groups: Vec<Name>,
+    /// A warning that names the topics which match a wildcard, but are [not selected](crate::Selection::has_topic).
+    pub omission: Option<String>,
 }
 
 /// The selected topics.
@@ -47,6 +49,7 @@ pub(super) struct Candidates {
     pub(super) mirrors: BTreeMap<TopicName, (MirrorInfo, SourceTopic)>,
     /// The topics that are not mirrors, including those that the target lacks.
     writable: BTreeMap<TopicName, Writable>,
+    omission: Option<String>,
 }
 
 impl Candidates {
@@ -78,7 +81,7 @@ impl Mirror {
         let mut promoted =
             Promoted { promoted_earlier: candidates.writable.keys().cloned().collect(), ..Promoted::default() };
         if candidates.mirrors.is_empty() {
-            return Ok(promoted);
+            return Ok(Promoted { omission: candidates.omission, ..promoted });
         }
         let counts = candidates.partition_counts();
         let before = SourceState::read(self, &counts).await?;
@@ -109,12 +112,14 @@ impl Mirror {
         };
         self.mirrors().promote(candidates.mirrors.values().map(promotion).collect()).await?;
         promoted.topics = counts.into_keys().collect();
-        self.check_afterward(&candidates, &before).await.map(|()| promoted)
+        self.check_afterward(&candidates, &before).await?;
+        Ok(Promoted { omission: candidates.omission, ..promoted })
     }
 
     async fn candidates(&self) -> Result<Candidates, MirrorError> {
-        let mut candidates = Candidates::default();
-        for topic in self.survey().await? {
+        let survey = self.survey().await?;
+        let mut candidates = Candidates { omission: survey.omission, ..Candidates::default() };
+        for topic in survey.topics {
             let source = match (topic.original(), &topic.target) {
                 (Ok(source), _) => source.clone(),
                 // Nothing can be stranded in a source that has deleted the topic.

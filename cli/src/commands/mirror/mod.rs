@@ -75,11 +75,7 @@ impl SourceArgs {
             return Err(Failure::Usage("the source is missing; give its brokers with --from HOST:PORT".to_owned()));
         }
         let target = context.with_timeout_default(REQUEST_TIMEOUT).connect().await?;
-        let mirror = Mirror::new(KafkaClient::new(brokers, config), target, self.selection());
-        if let Some(warning) = mirror.omission_warning().await? {
-            warn(&warning);
-        }
-        Ok(mirror)
+        Ok(Mirror::new(KafkaClient::new(brokers, config), target, self.selection()))
     }
 }
 

@@ -115,6 +115,7 @@ pub(super) async fn run(context: &Context, args: PromoteArgs) -> Result<(), Fail
         drop(context.show(&StrandedView::new(ranges)));
     }
     let promoted = promoted?;
+    promoted.omission.iter().for_each(|warning| warn(warning));
     context.show(&PromotedView {
         topics: names(&promoted.topics),
         promoted_earlier: names(&promoted.promoted_earlier),
