@@ -242,19 +242,18 @@ impl<'a> Backup<'a> {
         }
         let is_twin = self.random.chance(1, 2);
         if is_twin {
+            let newest = self.unless_expired(&archive, &newest, requested_at).await?;
             self.restore(&archive, &newest, true, &original, Restore::Twin).await?;
         }
         for node in cluster.nodes.iter_mut().filter(|node| node.is_running()) {
             node.try_stop().await?;
         }
-        // The cluster has run on while its twin was restored. Only after the keep time may a later point replace this
-        // one.
-        let expected = (!is_twin || requested_at.elapsed() < self.keep).then_some(newest.as_str());
+        let newest = self.unless_expired(&archive, &newest, requested_at).await?;
         if !is_twin {
             self.restore(&archive, &newest, true, &original, Restore::Interrupted).await?;
         }
         let problems =
-            if is_corrupt { Vec::new() } else { archive.verify(expected, |_| ()).await.map_err(text)?.problems };
+            if is_corrupt { Vec::new() } else { archive.verify(Some(&newest), |_| ()).await.map_err(text)?.problems };
         if let Some(problem) = problems.first() {
             return Err(format!("the verification has failed: {problem}"));
         }
@@ -279,6 +278,19 @@ impl<'a> Backup<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Returns the hash of a point, or that of the newest whole point if it has expired. The cluster runs on while it
+    /// is read, but only after the keep time may a later point replace the requested one.
+    async fn unless_expired(&self, archive: &Archive, hash: &str, requested_at: Instant) -> Result<String, String> {
+        let age = requested_at.elapsed();
+        if age < self.keep || archive.point_with(hash).await.map_err(text)?.is_some() {
+            return Ok(hash.to_owned());
+        }
+        let newest = archive.newest(|_| true, |point| point.is_whole).await.map_err(text)?;
+        let newest = newest.ok_or("the archive has no whole point")?;
+        tracing::info!(hash, ?age, keep = ?self.keep, ?newest, "the requested point has expired");
+        Ok(archive.hash_of(newest).await.map_err(text)?.to_string())
     }
 
     fn topics(&self) -> Result<Vec<TopicName>, String> {
