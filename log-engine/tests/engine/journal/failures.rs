@@ -148,7 +148,8 @@ fn a_log_that_has_failed_is_not_forgotten_while_its_disk_is_not_mounted() {
     while wait(&node.append(0, "lost")).is_ok() {}
     until("the journal is stuck", || is_stuck(&node));
     node.logs.clear();
-    [0, 2].iter().for_each(|log| node.vfs.remove_directory(&directory(*log)).unwrap());
+    // The landmark goes first. While it is there, a missing log counts as removed.
+    [2, 0].iter().for_each(|log| node.vfs.remove_directory(&directory(*log)).unwrap());
     // The journal looks each millisecond.
     std::thread::sleep(Duration::from_millis(50));
     assert!(is_stuck(&node), "the journal has forgotten a log that may come back");
