@@ -28,7 +28,7 @@ pub enum MirrorError {
     /// The source has records that writable topics have never received.
     #[error(
         "{situation} these offsets of the source were not copied: {}; stop the producers of the source, then copy \
-         topics that do not exist here with `quorate mirror run`, and produce the records of promoted topics again",
+         topics that do not exist here with `quorate mirror run TOPIC`, and produce the records of promoted ones again",
         listed(ranges)
     )]
     Stranded {
