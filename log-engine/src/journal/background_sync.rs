@@ -116,8 +116,8 @@ impl DirtySegment {
     /// Returns true if the log was removed. A directory that cannot be read may still be there, and so may one whose
     /// disk is not mounted.
     fn is_gone(&self, options: &JournalOptions) -> bool {
-        let found = self.log.vfs.list(&self.log.directory);
-        found.is_err_and(|error| error.kind() == io::ErrorKind::NotFound) && options.check_mounted().is_ok()
+        let found = options.while_mounted(|| self.log.vfs.list(&self.log.directory));
+        matches!(found, Ok(Err(error)) if error.kind() == io::ErrorKind::NotFound)
     }
 }
 

@@ -105,7 +105,15 @@ impl JournalOptions {
         }
     }
 
-    /// Checks that the disk of the logs is mounted, so that missing logs can be treated as removed.
+    /// Runs an action that treats missing logs as removed. Fails unless the disk of the logs is mounted both before and
+    /// after it, because the disk may be unmounted or mounted while it runs.
+    fn while_mounted<T>(&self, action: impl FnOnce() -> T) -> io::Result<T> {
+        self.check_mounted()?;
+        let result = action();
+        self.check_mounted()?;
+        Ok(result)
+    }
+
     fn check_mounted(&self) -> io::Result<()> {
         let Some(landmark) = &self.landmark else { return Ok(()) };
         self.vfs.list(landmark).map(drop).map_err(|error| {

@@ -45,18 +45,20 @@ pub fn recover_journal(options: &JournalOptions) -> io::Result<JournalRecovery> 
         };
     };
     let mut logs = collect_all(vfs, directory, current)?;
-    if !logs.is_empty() || unreplayed::exists(vfs, directory)? {
-        options.check_mounted()?;
-    }
+    let has_writes = !logs.is_empty() || unreplayed::exists(vfs, directory)?;
     // The journal's paths are relative to the directory that holds it.
     let root = directory.parent().unwrap_or(directory);
-    for (log, kept) in unreplayed::read(vfs, directory, root)? {
-        // If the journal also has writes of a log marked incomplete, they are the same ones: the previous startup was
-        // interrupted.
-        logs.entry(log).or_insert(kept);
-    }
-    let logs = Vec::from_iter(logs);
-    let ReplayOutcome { recovery, refused } = replay(vfs, root, &logs)?;
+    let replay_all = || {
+        for (log, kept) in unreplayed::read(vfs, directory, root)? {
+            // If the journal also has writes of a log marked incomplete, they are the same ones: the previous startup
+            // was interrupted.
+            logs.entry(log).or_insert(kept);
+        }
+        let logs = Vec::from_iter(logs);
+        replay(vfs, root, &logs).map(|outcome| (logs, outcome))
+    };
+    let replayed = if has_writes { options.while_mounted(replay_all)? } else { replay_all() };
+    let (logs, ReplayOutcome { recovery, refused }) = replayed?;
     let refused: Vec<_> = refused.into_iter().map(|at| &logs[at]).map(|(log, writes)| (&**log, &**writes)).collect();
     unreplayed::keep(vfs, directory, &refused)?;
     if current.files > 0 {

@@ -77,12 +77,16 @@ pub(crate) fn discard_obsolete(options: &JournalOptions) -> io::Result<()> {
     let directory = &*options.directory;
     let root = directory.parent().unwrap_or(directory);
     let logs = read_all(vfs, directory)?;
-    let marked = logs.iter().filter(|(log, _)| is_marked(vfs, &root.join(log)));
-    let needed: Vec<_> = marked.map(|(log, kept)| (&**log, &**kept)).collect();
+    if logs.is_empty() {
+        return Ok(());
+    }
+    let needed: Vec<_> = options.while_mounted(|| {
+        let marked = logs.iter().filter(|(log, _)| is_marked(vfs, &root.join(log)));
+        marked.map(|(log, kept)| (&**log, &**kept)).collect()
+    })?;
     if needed.len() == logs.len() {
         return Ok(());
     }
-    options.check_mounted()?;
     keep(vfs, directory, &needed)
 }
 

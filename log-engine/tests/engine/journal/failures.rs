@@ -6,7 +6,7 @@ use std::{
 };
 
 use quorate_faulty_vfs::{Fault, Filter, OperationKind};
-use quorate_log_engine::{JournalOptions, Vote};
+use quorate_log_engine::Vote;
 
 use super::{Node, directory, files, first_segment, until};
 use crate::support::{Fixture, command, wait};
@@ -138,23 +138,6 @@ fn a_log_that_has_failed_is_forgotten_once_it_is_removed() {
         assert!(begun.elapsed() < Duration::from_secs(60), "the journal is not used again");
     }
     until("the journal says that it is in use", || node.engine.stats().writers.journals_out_of_use == 0);
-}
-
-#[test]
-fn a_log_that_has_failed_is_not_forgotten_while_its_disk_is_not_mounted() {
-    let mut node = Node::with_journal(3, 1, |journal| JournalOptions { landmark: Some(directory(2)), ..journal });
-    let is_stuck = |node: &Node| node.engine.stats().writers.journals_out_of_use == 1;
-    node.disk.inject(syncs_of(0).nth(0), Fault::Broken);
-    while wait(&node.append(0, "lost")).is_ok() {}
-    until("the journal is stuck", || is_stuck(&node));
-    node.logs.clear();
-    // The landmark goes first. While it is there, a missing log counts as removed.
-    [2, 0].iter().for_each(|log| node.vfs.remove_directory(&directory(*log)).unwrap());
-    // The journal looks each millisecond.
-    std::thread::sleep(Duration::from_millis(50));
-    assert!(is_stuck(&node), "the journal has forgotten a log that may come back");
-    node.vfs.create_directory(&directory(2)).unwrap();
-    until("the log is forgotten", || !is_stuck(&node));
 }
 
 /// On a copy-on-write file system, even the blocks that a file has need space to be written.

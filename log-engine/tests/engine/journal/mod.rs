@@ -7,6 +7,7 @@ mod erasure;
 mod failures;
 mod regions;
 mod start;
+mod unmounted;
 mod unreplayed;
 
 use std::{

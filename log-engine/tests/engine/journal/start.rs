@@ -4,7 +4,7 @@ use std::{io, path::Path, sync::Arc, thread, time::Duration};
 
 use quorate_faulty_vfs::{Fault, Filter, OperationKind};
 use quorate_log_engine::{
-    FRAME_HEADER_SIZE, JournalOptions, LogEngine, SEGMENT_HEADER_SIZE, Shortage, journal_is_needed, recover_journal,
+    FRAME_HEADER_SIZE, LogEngine, SEGMENT_HEADER_SIZE, Shortage, journal_is_needed, recover_journal,
 };
 
 use super::{Node, directory, files, first_segment};
@@ -44,20 +44,6 @@ fn a_start_leaves_the_files_of_others_alone() {
     let disk = Disk::of(&contents.collect::<Vec<_>>());
     assert_eq!(Node::start(&disk, 2).lengths(), [1, 1]);
     assert!(strays.iter().all(|path| disk.paths().contains(path)), "{:?}", disk.paths());
-}
-
-#[test]
-fn a_start_without_the_disk_of_the_logs_keeps_the_journal() {
-    let disk = crashed(2);
-    let (logs, others): (Vec<_>, Vec<_>) =
-        disk.contents().into_iter().partition(|(path, _)| path.starts_with("/replicas"));
-    let unmounted = Disk::of(&others);
-    let landmark = Some(directory(0));
-    let journal = JournalOptions { landmark, ..journal_options(unmounted.vfs(), true) };
-    let error = journaled_engine(1, journal).err().unwrap().to_string();
-    assert!(error.contains("/replicas/0") && error.contains("is its disk mounted?"), "{error}");
-    let mounted = Disk::of(&[unmounted.contents(), logs].concat());
-    assert_eq!(Node::start(&mounted, 2).lengths(), [1, 1]);
 }
 
 #[test]
