@@ -145,7 +145,8 @@ impl LogEngine {
     /// Replays the journal into the closed logs whose syncs have failed, so that they can be opened again. Blocks.
     ///
     /// # Errors
-    /// If the file system fails, or a concurrent write makes the journal look incomplete. The call can be repeated.
+    /// If the file system fails, the disk of the logs is not mounted, or a concurrent write makes the journal look
+    /// incomplete. The call can be repeated.
     pub fn replay_failed_logs(&self) -> io::Result<()> {
         let logs = self.logs.all().into_iter().filter_map(|log| log.upgrade());
         self.journals.as_ref().map_or(Ok(()), |journals| journals.replay_failed(logs))

@@ -129,8 +129,7 @@ impl JournalOptions {
 /// The journal files of an engine.
 #[derive(Debug)]
 pub(crate) struct Journals {
-    vfs: Arc<dyn Vfs>,
-    directory: PathBuf,
+    options: JournalOptions,
     current: Current,
 }
 
@@ -149,7 +148,7 @@ impl Journals {
         vfs.sync_directory(directory).map_err(at(directory))?;
         let current = Current { generation, files: files as u32 };
         write_current(&**vfs, directory, current)?;
-        Ok((Self { vfs: vfs.clone(), directory: directory.clone(), current }, journals))
+        Ok((Self { options: options.clone(), current }, journals))
     }
 
     /// Replays the journal into those of these logs that were closed after a failed sync. Their rounds are intact,
@@ -159,12 +158,14 @@ impl Journals {
         if failed.is_empty() {
             return Ok(());
         }
-        let writes = recover::collect_all(&*self.vfs, &self.directory, self.current)?;
-        let root = self.directory.parent().unwrap_or(&self.directory);
+        let JournalOptions { vfs, directory, .. } = &self.options;
+        let writes = recover::collect_all(&**vfs, directory, self.current)?;
+        let root = directory.parent().unwrap_or(directory);
         let mut result = Ok(());
         for (file, log) in failed {
             let writes = writes.get(log.directory.strip_prefix(root).map_err(io::Error::other)?);
-            match replay::replay_closed(&*self.vfs, &log.directory, writes.map_or(&[], Vec::as_slice)) {
+            let replay = || replay::replay_closed(&**vfs, &log.directory, writes.map_or(&[], Vec::as_slice));
+            match self.options.while_mounted(replay)? {
                 Ok(_) => file.finish(),
                 Err(error) => result = Err(error),
             }
@@ -175,9 +176,10 @@ impl Journals {
     /// Marks the journal empty. All segments must be synced. Fails if a log still lacks entries that could not be
     /// replayed.
     pub(crate) fn end(&self) -> io::Result<()> {
-        write_current(&*self.vfs, &self.directory, Current { files: 0, ..self.current })?;
-        remove_files(&*self.vfs, &self.directory)?;
-        match unreplayed::exists(&*self.vfs, &self.directory)? {
+        let JournalOptions { vfs, directory, .. } = &self.options;
+        write_current(&**vfs, directory, Current { files: 0, ..self.current })?;
+        remove_files(&**vfs, directory)?;
+        match unreplayed::exists(&**vfs, directory)? {
             true => {
                 Err(io::Error::other("the last entries of some logs could not be replayed and remain in the journal"))
             }

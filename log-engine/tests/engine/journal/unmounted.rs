@@ -106,3 +106,18 @@ fn a_log_that_has_failed_is_forgotten_only_if_it_is_missing_on_a_mounted_disk() 
     node.vfs.remove_directory(&directory(0)).unwrap();
     until("the log is forgotten", || !is_stuck(&node));
 }
+
+#[test]
+fn a_log_that_has_failed_is_not_replayed_while_its_disk_is_not_mounted() {
+    let mut node = Node::with_journal(2, 1, with_landmark);
+    node.disk.inject(Filter::on(OperationKind::SyncFile).suffix(first_segment(0)).nth(0), Fault::Broken);
+    wait(&node.append(0, "entry")).unwrap();
+    node.logs.clear();
+    until("the journal is stuck", || node.engine.stats().writers.journals_out_of_use == 1);
+    let logs = unmount(&node.disk, &*node.vfs);
+    let error = node.engine.replay_failed_logs().unwrap_err().to_string();
+    assert!(error.contains("is its disk mounted?"), "{error}");
+    mount(&*node.vfs, &logs);
+    node.engine.replay_failed_logs().unwrap();
+    assert_eq!(node.open(0, false).unwrap().next_index(), 1);
+}
