@@ -127,7 +127,7 @@ impl Mirror {
 
     async fn action(&self, topic: &Surveyed, nodes: usize) -> Result<&'static str, String> {
         match &topic.target {
-            TargetTopic::Promoted(_) => Ok("skip"),
+            TargetTopic::Promoted(..) => Ok("skip"),
             TargetTopic::Ordinary(_) => Err(NOT_A_MIRROR.to_owned()),
             TargetTopic::Mirror(mirror) => {
                 check_partition_count(topic.original()?)?;

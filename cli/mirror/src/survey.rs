@@ -34,8 +34,8 @@ pub(crate) struct SourceTopic {
 pub(crate) enum TargetTopic {
     Missing,
     Mirror(MirrorInfo),
-    /// A topic that was a mirror, and is writable.
-    Promoted(TopicInfo),
+    /// A topic that was a mirror and is writable, and its former source if that is known.
+    Promoted(TopicInfo, Option<SourceId>),
     /// Any other topic.
     Ordinary(TopicInfo),
 }
@@ -48,7 +48,7 @@ pub(crate) struct Surveyed {
     pub(crate) source: Result<SourceTopic, String>,
     /// True if the topic is not a mirror, and the source says that it has no such topic.
     pub(crate) is_gone_from_source: bool,
-    /// True if the topic is a mirror of another cluster.
+    /// True if the topic is or was a mirror of another cluster.
     pub(crate) is_of_other_cluster: bool,
     pub(crate) target: TargetTopic,
 }
@@ -63,7 +63,7 @@ pub(crate) struct Survey {
 
 impl Surveyed {
     fn was_copied(&self) -> bool {
-        matches!(self.target, TargetTopic::Mirror(_) | TargetTopic::Promoted(_)) && !self.is_of_other_cluster
+        matches!(self.target, TargetTopic::Mirror(_) | TargetTopic::Promoted(..)) && !self.is_of_other_cluster
     }
 
     /// Returns the topic in the source, unless it is not the one that the mirror was copied from.
@@ -99,7 +99,6 @@ impl Mirror {
         let mut configs = self.source.configs(&source_names).await?;
         let mut mirrors: BTreeMap<_, _> = mirrors.into_iter().map(|mirror| (mirror.name.clone(), mirror)).collect();
         let mut lookups = Vec::new();
-        let mut is_of_other_cluster = Vec::new();
         for name in names {
             let source = topics.get(&name).and_then(|topic| {
                 let configs = configs.remove(&topic.name)?.map_err(|error| error.to_string());
@@ -114,16 +113,13 @@ impl Mirror {
             let mirror = mirrors.remove(&name);
             let other_cluster =
                 mirror.as_ref().and_then(|mirror| SourceId::of(&mirror.options).check_cluster(&cluster.id).err());
-            is_of_other_cluster.push(other_cluster.is_some());
             let source = other_cluster.map(Err).or(source);
-            lookups.push(self.complete(name, source, mirror));
+            lookups.push(self.complete(&cluster.id, name, source, mirror));
         }
         let surveyed: Vec<Surveyed> = stream::iter(lookups).buffered(REQUESTS_IN_FLIGHT_MAX).try_collect().await?;
-        let marked = surveyed.into_iter().zip(is_of_other_cluster);
-        let marked = marked.map(|(topic, is_of_other_cluster)| Surveyed { is_of_other_cluster, ..topic });
         let is_omitted =
             |topic: &Surveyed| matches(&topic.name) && !self.selection.has_topic(&topic.name) && !topic.was_copied();
-        let (omitted, topics): (Vec<_>, Vec<_>) = marked.partition(is_omitted);
+        let (omitted, topics): (Vec<_>, Vec<_>) = surveyed.into_iter().partition(is_omitted);
         let omission = (!omitted.is_empty()).then(|| {
             format!(
                 "these topics are omitted, because their names begin with two underscores: {}; to include them, give \
@@ -137,6 +133,7 @@ impl Mirror {
     /// Looks up a topic in each cluster whose listing does not have it.
     async fn complete(
         &self,
+        cluster_id: &str,
         name: TopicName,
         source: Option<Result<SourceTopic, String>>,
         mirror: Option<MirrorInfo>,
@@ -165,7 +162,13 @@ impl Mirror {
             Some(mirror) => TargetTopic::Mirror(mirror),
             None => self.look_up(&name).await?,
         };
-        Ok(Surveyed { name, source, is_gone_from_source, is_of_other_cluster: false, target })
+        let copied_from = match &target {
+            TargetTopic::Mirror(mirror) => Some(SourceId::of(&mirror.options)),
+            TargetTopic::Promoted(_, former) => former.clone(),
+            TargetTopic::Missing | TargetTopic::Ordinary(_) => None,
+        };
+        let is_of_other_cluster = copied_from.is_some_and(|source| source.check_cluster(cluster_id).is_err());
+        Ok(Surveyed { name, source, is_gone_from_source, is_of_other_cluster, target })
     }
 
     /// Returns a topic that has just been created. A lookup may reach a node that does not know it yet.
@@ -196,8 +199,8 @@ impl Mirror {
                 options,
             }));
         }
-        if let Ok(Some(_)) = self.former_source(topic.id).await {
-            return Ok(TargetTopic::Promoted(topic));
+        if let Ok(former @ Some(_)) = self.former_source(topic.id).await {
+            return Ok(TargetTopic::Promoted(topic, former));
         }
         // A restored topic has no progress.
         let id = topic.id;
@@ -205,7 +208,10 @@ impl Mirror {
         let positions = stream::iter(0..topic.config.partitions).map(position).buffer_unordered(REQUESTS_IN_FLIGHT_MAX);
         let was_mirrored = positions.try_any(|position| ready(position.mirrored_end_offset > 0)).await;
         // A failure must not hold back the other topics.
-        Ok(if was_mirrored.unwrap_or(false) { TargetTopic::Promoted(topic) } else { TargetTopic::Ordinary(topic) })
+        Ok(match was_mirrored.unwrap_or(false) {
+            true => TargetTopic::Promoted(topic, None),
+            false => TargetTopic::Ordinary(topic),
+        })
     }
 
     /// Returns true if the target has no topic of the coordinators yet. Any request to one would create it.

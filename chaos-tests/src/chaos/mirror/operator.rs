@@ -276,7 +276,7 @@ impl Operator<'_> {
 
     async fn expect_no_promotion(&self, obstacle: &str) -> Result<(), String> {
         let mirror = self.scene.mirror(self.scene.kafka.client(), self.target.client.clone())?;
-        match mirror.promote(QUIET_TIME, |_| ()).await {
+        match mirror.promote(QUIET_TIME, |_| (), |_| ()).await {
             Ok(_) => Err(format!("the mirror was promoted despite {obstacle}")),
             Err(_) => Ok(()),
         }
@@ -292,7 +292,7 @@ impl Operator<'_> {
         }
         self.repeat_promotion(async || {
             let mirror = self.scene.mirror(self.scene.kafka.client(), self.target.client.clone())?;
-            match mirror.promote(QUIET_TIME, |_| ()).await.map_err(text) {
+            match mirror.promote(QUIET_TIME, |_| (), |_| ()).await.map_err(text) {
                 Ok(_) => self.is_complete.set(true),
                 Err(why) if accident.is_some_and(|accident| why.contains(accident.reason())) => {
                     self.scene.tell("the promotion found a stop");

@@ -1,6 +1,6 @@
 //! Promotions, with and without the source.
 
-use std::time::Duration;
+use std::{cell::RefCell, time::Duration};
 
 use quorate::{
     PartitionId, Record,
@@ -17,7 +17,7 @@ const QUIET_TIME: Duration = Duration::from_millis(200);
 impl Setup {
     /// Promotes `orders`, and changes the source during the quiet time.
     async fn promote_while(&self, change: impl FnOnce()) -> Result<Promoted, MirrorError> {
-        self.mirror().promote(QUIET_TIME, |_| change()).await
+        self.mirror().promote(QUIET_TIME, |_| {}, |_| change()).await
     }
 
     async fn assert_refused(&self, reason: &str, change: impl FnOnce()) {
@@ -81,7 +81,7 @@ async fn a_promotion_requires_a_complete_copy_of_an_unused_source() {
         assert_eq!(announced.local, own_groups);
         kafka.set_config("orders", "retention.ms", "123456");
     };
-    let promoted = setup.mirror().promote(QUIET_TIME, waiting).await.unwrap();
+    let promoted = setup.mirror().promote(QUIET_TIME, |_| {}, waiting).await.unwrap();
     assert_eq!((promoted.topics, promoted.local_groups), (vec![name("orders")], own_groups.to_vec()));
     assert_eq!((setup.offset("billing").await, setup.offset("early").await), (Some(15), Some(9)));
     let topic = setup.client.topic(&name("orders")).await.unwrap();
@@ -105,9 +105,10 @@ async fn a_promotion_notices_changes_to_selected_topics_that_are_not_mirrors() {
     setup.wait_for_copy().await;
     setup.wait_for_copy_of("orders.old", 0).await;
     drop(copier);
-    setup.mirror_of(&["orders.old"]).promote(QUIET_TIME, |_| {}).await.unwrap();
+    setup.mirror_of(&["orders.old"]).promote(QUIET_TIME, |_| {}, |_| {}).await.unwrap();
 
-    let refusal = async |change: &dyn Fn()| mirror.promote(QUIET_TIME, |_| change()).await.unwrap_err().to_string();
+    let refusal =
+        async |change: &dyn Fn()| mirror.promote(QUIET_TIME, |_| {}, |_| change()).await.unwrap_err().to_string();
     let error = refusal(&|| _ = kafka.create_topic("orders.new", 1)).await;
     assert!(error.contains("new topics or partitions: orders.new;"), "{error}");
     let error = refusal(&|| {}).await;
@@ -152,7 +153,7 @@ async fn a_copied_offset_that_the_source_no_longer_shows_prevents_the_promotion(
     assert!(setup.mirror().preview().await.unwrap().warnings.concat().contains(reason));
     let mut mirror = setup.mirror();
     mirror.selection = mirror.selection.without_groups(vec!["hid*".parse().unwrap()]);
-    mirror.promote(QUIET_TIME, |groups| assert_eq!(groups.unselected, hidden)).await.unwrap();
+    mirror.promote(QUIET_TIME, |_| {}, |groups| assert_eq!(groups.unselected, hidden)).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -168,7 +169,7 @@ async fn a_pattern_without_a_group_or_an_active_share_group_prevents_the_promoti
     mirror.selection = Selection::new(vec!["orders".parse().unwrap()], groups.to_vec());
     let reason = "no group of the source matches `biling`;";
     assert!(mirror.preview().await.unwrap().warnings.concat().contains(reason));
-    assert!(mirror.promote(QUIET_TIME, |_| {}).await.unwrap_err().to_string().contains(reason));
+    assert!(mirror.promote(QUIET_TIME, |_| {}, |_| {}).await.unwrap_err().to_string().contains(reason));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -215,11 +216,11 @@ async fn a_forced_promotion_needs_no_source_and_a_later_one_names_the_stranded_o
     assert!(error.contains("10 to 12 in partition 0 of orders"), "{error}");
     setup.kafka.create_topic("newer", 1);
     setup.kafka.partition("newer", 0).append(&records(0..2));
-    let error = setup.mirror_of(&["*/*"]).promote(QUIET_TIME, |_| {}).await.unwrap_err().to_string();
+    let error = setup.mirror_of(&["*/*"]).promote(QUIET_TIME, |_| {}, |_| {}).await.unwrap_err().to_string();
     assert!(error.contains("0 to 1 in partition 0 of newer, 10 to 12 in"), "{error}");
     setup.kafka.create_topic("wide", 30);
     (0..30).for_each(|index| _ = setup.kafka.partition("wide", index).append(&records(0..1)));
-    let error = setup.mirror_of(&["*/*"]).promote(QUIET_TIME, |_| {}).await.unwrap_err();
+    let error = setup.mirror_of(&["*/*"]).promote(QUIET_TIME, |_| {}, |_| {}).await.unwrap_err();
     assert!(matches!(&error, MirrorError::Stranded { ranges, .. } if ranges.len() == 32), "{error}");
     assert!(force_promotion(&setup.client, &setup.mirror_of(&["none*"]).selection).await.is_err());
     setup.source().truncate(0, true);
@@ -262,14 +263,48 @@ async fn a_wildcard_selects_a_name_with_two_underscores_once_it_was_copied() {
             let forced = force_promotion(&setup.client, &all.selection).await.unwrap();
             forced.into_iter().map(|topic| topic.name).collect()
         } else {
-            let promoted = all.promote(QUIET_TIME, |_| {}).await.unwrap();
-            assert!(promoted.omission.unwrap().contains("underscores: __canary;"));
+            let told = RefCell::new(Vec::<String>::new());
+            let waiting = |_: &UncopiedGroups| {
+                assert!(told.take().concat().contains("underscores: __canary;"));
+                setup.kafka.create_topic("__late", 1);
+            };
+            let omitting = |warning: &str| told.borrow_mut().push(warning.to_owned());
+            let promoted = all.promote(QUIET_TIME, omitting, waiting).await.unwrap();
+            assert!(told.take().concat().contains("underscores: __canary, __late;"));
             promoted.topics
         };
         promoted.sort();
         assert_eq!(promoted, [name("__own"), name("orders")]);
         setup.kafka.partition("__own", 0).append(&records(1..3));
-        let error = all.promote(QUIET_TIME, |_| {}).await.unwrap_err().to_string();
+        let mut omission = String::new();
+        let error = all.promote(QUIET_TIME, |warning| omission += warning, |_| {}).await.unwrap_err().to_string();
         assert!(error.contains("1 to 2 in partition 0 of __own;"), "{error}");
+        assert!(omission.contains("underscores: __canary"), "{omission}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pattern_that_matches_only_omitted_topics_is_refused_with_their_names() {
+    let setup = Setup::new(1).await;
+    setup.kafka.create_topic("__canary", 1);
+    let mirror = setup.mirror_of(&["_*"]);
+    let errors = [mirror.run(|_| {}).await.unwrap_err(), mirror.promote(QUIET_TIME, |_| {}, |_| {}).await.unwrap_err()];
+    assert!(errors.iter().all(|error| error.to_string().contains("underscores: __canary;")), "{errors:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wildcard_omits_a_name_with_two_underscores_that_was_copied_from_another_cluster() {
+    let setup = Setup::new(1).await;
+    setup.kafka.create_topic("__own", 1);
+    setup.kafka.partition("__own", 0).append(&records(0..1));
+    let _first = Copier::start(setup.mirror_of(&["__own"]));
+    setup.wait_for_copy_of("__own", 0).await;
+    setup.mirror_of(&["__own"]).promote(QUIET_TIME, |_| {}, |_| {}).await.unwrap();
+
+    setup.kafka.set_cluster_id("another");
+    setup.source().append(&records(0..1));
+    let _second = setup.copier();
+    setup.wait_for_copy().await;
+    let promoted = setup.mirror_of(&["*/*"]).promote(QUIET_TIME, |_| {}, |_| {}).await.unwrap();
+    assert!(promoted.topics == [name("orders")] && promoted.promoted_earlier.is_empty(), "{promoted:?}");
 }

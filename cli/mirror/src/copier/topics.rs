@@ -65,12 +65,13 @@ impl Copier<'_> {
         if self.set_overrides(&survey.topics).await? {
             survey = self.mirror.survey().await?;
         }
+        let no_match = survey.omission.clone().unwrap_or_else(|| NO_MATCH.to_owned());
         let Applied { obstacles, warnings, promoted, needs_retry } = self.apply(survey).await;
         if !promoted.is_empty() {
             self.note(format!("not copying the topics that are promoted: {}", listed(&promoted)));
         }
         if self.followed.lock().is_empty() && (promoted.is_empty() || needs_retry || !obstacles.is_empty()) {
-            let reason = if obstacles.is_empty() { NO_MATCH.to_owned() } else { listed(obstacles) };
+            let reason = if obstacles.is_empty() { no_match } else { listed(obstacles) };
             return Err(MirrorError::NoTopics(reason));
         }
         let mut told = Warnings::default();
@@ -147,7 +148,7 @@ impl Copier<'_> {
         }
         match &topic.target {
             TargetTopic::Missing => applied.needs_retry = true,
-            TargetTopic::Promoted(_) => applied.promoted.push(name),
+            TargetTopic::Promoted(..) => applied.promoted.push(name),
             TargetTopic::Ordinary(_) => applied.obstacles.push(format!("topic {name} is not copied: {NOT_A_MIRROR}")),
             // The copier of that cluster reports its progress.
             TargetTopic::Mirror(_) if topic.is_of_other_cluster && !self.followed.lock().contains_key(&name) => {

@@ -39,8 +39,6 @@ pub struct Promoted {
     pub groups_beyond_end: Vec<Name>,
     /// The groups that keep offsets which they have committed in this cluster.
     pub local_groups: Vec<Name>,
-    /// A warning that names the topics which match a wildcard, but are [not selected](crate::Selection::has_topic).
-    pub omission: Option<String>,
 }
 
 /// The selected topics.
@@ -65,7 +63,8 @@ fn not_ready(topic: &TopicName, reason: impl std::fmt::Display) -> MirrorError {
 impl Mirror {
     /// Makes the selected mirrors writable, if they have everything that the source has, and the source does not change
     /// for `quiet_time`. `waiting` is called before that wait, with the groups that will keep other offsets than
-    /// those of the source.
+    /// those of the source. `omitting` gets a warning that names the topics which match a wildcard, but are
+    /// [not selected](crate::Selection::has_topic): at the start, and before the promotion if they have changed.
     ///
     /// # Errors
     /// [`MirrorError::NotReady`] if a check fails, and [`MirrorError::Stranded`] or [`MirrorError::Incomplete`] if the
@@ -74,14 +73,17 @@ impl Mirror {
     pub async fn promote(
         &self,
         quiet_time: Duration,
+        mut omitting: impl FnMut(&str),
         waiting: impl FnOnce(&UncopiedGroups),
     ) -> Result<Promoted, MirrorError> {
         let candidates = self.candidates().await?;
+        let omission = candidates.omission.clone();
+        omission.iter().for_each(|warning| omitting(warning));
         self.check_writable(&candidates).await?;
         let mut promoted =
             Promoted { promoted_earlier: candidates.writable.keys().cloned().collect(), ..Promoted::default() };
         if candidates.mirrors.is_empty() {
-            return Ok(Promoted { omission: candidates.omission, ..promoted });
+            return Ok(promoted);
         }
         let counts = candidates.partition_counts();
         let before = SourceState::read(self, &counts).await?;
@@ -97,6 +99,9 @@ impl Mirror {
         state.check_unchanged_since(&before).map_err(MirrorError::NotReady)?;
         state.check_unused(self).await?;
         let candidates = self.with_final_configs(&counts).await?;
+        if candidates.omission != omission {
+            candidates.omission.iter().for_each(|warning| omitting(warning));
+        }
         self.check_writable(&candidates).await?;
         self.check_complete(&candidates, &state).await?;
         let mut local_groups = self.copy_final_offsets(&candidates, &before).await?;
@@ -113,7 +118,7 @@ impl Mirror {
         self.mirrors().promote(candidates.mirrors.values().map(promotion).collect()).await?;
         promoted.topics = counts.into_keys().collect();
         self.check_afterward(&candidates, &before).await?;
-        Ok(Promoted { omission: candidates.omission, ..promoted })
+        Ok(promoted)
     }
 
     async fn candidates(&self) -> Result<Candidates, MirrorError> {
@@ -123,7 +128,7 @@ impl Mirror {
             let source = match (topic.original(), &topic.target) {
                 (Ok(source), _) => source.clone(),
                 // Nothing can be stranded in a source that has deleted the topic.
-                (Err(_), TargetTopic::Promoted(info)) if topic.is_gone_from_source => {
+                (Err(_), TargetTopic::Promoted(info, _)) if topic.is_gone_from_source => {
                     let writable = Writable { id: info.id, partitions: info.config.partitions, source_partitions: 0 };
                     candidates.writable.insert(topic.name, writable);
                     continue;
@@ -144,7 +149,7 @@ impl Mirror {
                     return Err(not_ready(&topic.name, reason));
                 }
                 TargetTopic::Mirror(mirror) => drop(candidates.mirrors.insert(topic.name, (mirror, source))),
-                TargetTopic::Promoted(info) | TargetTopic::Ordinary(info) => {
+                TargetTopic::Promoted(info, _) | TargetTopic::Ordinary(info) => {
                     let writable = Writable {
                         id: info.id,
                         partitions: info.config.partitions,
@@ -155,9 +160,8 @@ impl Mirror {
             }
         }
         if candidates.mirrors.is_empty() && candidates.writable.is_empty() {
-            return Err(MirrorError::NoTopics(
-                "no topic of the source matches; see `quorate mirror status`".to_owned(),
-            ));
+            let no_match = || "no topic of the source matches; see `quorate mirror status`".to_owned();
+            return Err(MirrorError::NoTopics(candidates.omission.unwrap_or_else(no_match)));
         }
         Ok(candidates)
     }

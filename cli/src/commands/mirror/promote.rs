@@ -109,13 +109,12 @@ pub(super) async fn run(context: &Context, args: PromoteArgs) -> Result<(), Fail
         }
         note(&format!("checking that the source does not change for {quiet_time}"));
     };
-    let promoted = mirror.promote(args.quiet_time, waiting).await;
+    let promoted = mirror.promote(args.quiet_time, warn, waiting).await;
     if let Err(MirrorError::Stranded { ranges, .. }) = &promoted {
         // The failure and its exit code matter more than a failure to print.
         drop(context.show(&StrandedView::new(ranges)));
     }
     let promoted = promoted?;
-    promoted.omission.iter().for_each(|warning| warn(warning));
     context.show(&PromotedView {
         topics: names(&promoted.topics),
         promoted_earlier: names(&promoted.promoted_earlier),
