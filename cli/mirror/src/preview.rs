@@ -71,9 +71,11 @@ impl Mirror {
     /// Finds out what [`run`](Self::run) would do.
     ///
     /// # Errors
-    /// If a cluster cannot be reached.
+    /// If a cluster cannot be reached, or all matching topics are omitted.
     pub async fn preview(&self) -> Result<Preview, MirrorError> {
-        let Survey { topics: surveyed, omission } = self.survey().await?;
+        let survey = self.survey().await?;
+        survey.check_not_all_omitted()?;
+        let Survey { topics: surveyed, omission } = survey;
         let nodes = self.target.cluster_info().await?.nodes.len();
         let mut preview = Preview { topics: Vec::new(), groups: Vec::new(), warnings: omission.into_iter().collect() };
         let rights = self.target.own_rights().await?;

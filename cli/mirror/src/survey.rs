@@ -61,6 +61,16 @@ pub(crate) struct Survey {
     pub(crate) omission: Option<String>,
 }
 
+impl Survey {
+    /// Fails with the names of the omitted topics if no other topic matches.
+    pub(crate) fn check_not_all_omitted(&self) -> Result<(), MirrorError> {
+        match &self.omission {
+            Some(omission) if self.topics.is_empty() => Err(MirrorError::NoTopics(omission.clone())),
+            _ => Ok(()),
+        }
+    }
+}
+
 impl Surveyed {
     fn was_copied(&self) -> bool {
         matches!(self.target, TargetTopic::Mirror(_) | TargetTopic::Promoted(..)) && !self.is_of_other_cluster
@@ -120,13 +130,7 @@ impl Mirror {
         let is_omitted =
             |topic: &Surveyed| matches(&topic.name) && !self.selection.has_topic(&topic.name) && !topic.was_copied();
         let (omitted, topics): (Vec<_>, Vec<_>) = surveyed.into_iter().partition(is_omitted);
-        let omission = (!omitted.is_empty()).then(|| {
-            format!(
-                "these topics are omitted, because their names begin with two underscores: {}; to include them, give \
-                 their names",
-                listed(omitted.iter().map(|topic| &topic.name))
-            )
-        });
+        let omission = describe_omitted(&omitted);
         Ok(Survey { topics, omission })
     }
 
@@ -258,6 +262,21 @@ impl Mirror {
         let source = mirror.options.get(MIRROR_SOURCE).unwrap_or_default();
         self.target.alter_topic(&mirror.name, &alteration.option(MIRROR_SOURCE, source)).await
     }
+}
+
+/// Returns a warning that names these topics, if there are any.
+fn describe_omitted(omitted: &[Surveyed]) -> Option<String> {
+    const OMITTED: &str = "these topics are omitted, because their names begin with two underscores";
+    let (taken, free): (Vec<_>, Vec<_>) = omitted.iter().partition(|topic| topic.is_of_other_cluster);
+    let names = |topics: &[&Surveyed]| listed(topics.iter().map(|topic| &topic.name));
+    let mut parts = Vec::new();
+    if !free.is_empty() {
+        parts.push(format!("{OMITTED}: {}; to include them, give their names", names(&free)));
+    }
+    if !taken.is_empty() {
+        parts.push(format!("{OMITTED} and are used here by copies from another cluster: {}", names(&taken)));
+    }
+    (!parts.is_empty()).then(|| parts.join("; "))
 }
 
 /// Returns the topics of the source that it does not mark as internal.

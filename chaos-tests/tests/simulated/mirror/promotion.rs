@@ -2,9 +2,11 @@
 
 use std::{cell::RefCell, time::Duration};
 
+use bytes::Bytes;
 use quorate::{
-    PartitionId, Record,
-    mirror::{MirrorState, Mirrors, OffsetCopy},
+    PartitionId, Record, TopicConfig,
+    mirror::{CopiedRange, MirrorState, Mirrors, OffsetCopy},
+    topic_options::MIRROR_SOURCE,
 };
 use quorate_fake_kafka::{Format, GroupKind};
 use quorate_mirror::{MirrorError, Promoted, Selection, UncopiedGroups, force_promotion};
@@ -288,8 +290,40 @@ async fn a_pattern_that_matches_only_omitted_topics_is_refused_with_their_names(
     let setup = Setup::new(1).await;
     setup.kafka.create_topic("__canary", 1);
     let mirror = setup.mirror_of(&["_*"]);
-    let errors = [mirror.run(|_| {}).await.unwrap_err(), mirror.promote(QUIET_TIME, |_| {}, |_| {}).await.unwrap_err()];
+    let errors = [
+        mirror.preview().await.unwrap_err(),
+        mirror.run(|_| {}).await.unwrap_err(),
+        mirror.promote(QUIET_TIME, |_| {}, |_| {}).await.unwrap_err(),
+    ];
     assert!(errors.iter().all(|error| error.to_string().contains("underscores: __canary;")), "{errors:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn omitted_topics_are_named_even_if_another_topic_is_refused() {
+    let setup = Setup::new(1).await;
+    setup.kafka.create_topic("__canary", 1);
+    let mirror = setup.mirror_of(&["_*", "typo"]);
+    let mut omission = String::new();
+    let error = mirror.promote(QUIET_TIME, |warning| omission += warning, |_| {}).await.unwrap_err().to_string();
+    assert!(error.contains("typo") && omission.contains("underscores: __canary;"), "{error}, {omission}");
+    let mut copier = Copier::start(mirror);
+    timeout(WITHIN, &mut copier.task).await.unwrap().unwrap().unwrap_err();
+    copier.wait_for_line("underscores: __canary;").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stranded_offsets_are_in_doubt_if_the_former_source_is_unknown() {
+    let setup = Setup::new(1).await;
+    setup.source().append(&records(0..7));
+    // Like a restored topic, it has no progress.
+    let config = TopicConfig { partitions: 1, replication_factor: 1, ..TopicConfig::default() };
+    let options = [(MIRROR_SOURCE.to_owned(), Some("another/1".to_owned()))].into_iter().collect();
+    let topic = setup.client.create_topic_with_options(&name("orders"), config, options).await.unwrap();
+    let gap = CopiedRange { offsets: 0..5, batches: Bytes::new(), source_epoch: -1, log_start_offset: 0 };
+    Mirrors::of(&setup.client).append(PartitionId { topic: topic.id, index: 0 }, gap).await.unwrap();
+    force_promotion(&setup.client, &setup.mirror().selection).await.unwrap();
+    let error = setup.promote_while(|| {}).await.unwrap_err().to_string();
+    assert!(error.contains("5 to 6 in partition 0 of orders (and all earlier ones if"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -305,6 +339,8 @@ async fn a_wildcard_omits_a_name_with_two_underscores_that_was_copied_from_anoth
     setup.source().append(&records(0..1));
     let _second = setup.copier();
     setup.wait_for_copy().await;
-    let promoted = setup.mirror_of(&["*/*"]).promote(QUIET_TIME, |_| {}, |_| {}).await.unwrap();
+    let mut omission = String::new();
+    let promoted = setup.mirror_of(&["*/*"]).promote(QUIET_TIME, |warning| omission += warning, |_| {}).await.unwrap();
     assert!(promoted.topics == [name("orders")] && promoted.promoted_earlier.is_empty(), "{promoted:?}");
+    assert!(omission.ends_with("from another cluster: __own") && !omission.contains("give their names"), "{omission}");
 }

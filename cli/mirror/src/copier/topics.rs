@@ -65,16 +65,17 @@ impl Copier<'_> {
         if self.set_overrides(&survey.topics).await? {
             survey = self.mirror.survey().await?;
         }
-        let no_match = survey.omission.clone().unwrap_or_else(|| NO_MATCH.to_owned());
+        survey.check_not_all_omitted()?;
+        let mut told = Warnings::default();
+        told.tell(&self.shared, Vec::from_iter(survey.omission.clone()));
         let Applied { obstacles, warnings, promoted, needs_retry } = self.apply(survey).await;
         if !promoted.is_empty() {
             self.note(format!("not copying the topics that are promoted: {}", listed(&promoted)));
         }
         if self.followed.lock().is_empty() && (promoted.is_empty() || needs_retry || !obstacles.is_empty()) {
-            let reason = if obstacles.is_empty() { no_match } else { listed(obstacles) };
+            let reason = if obstacles.is_empty() { NO_MATCH.to_owned() } else { listed(obstacles) };
             return Err(MirrorError::NoTopics(reason));
         }
-        let mut told = Warnings::default();
         told.tell(&self.shared, [obstacles, warnings].concat());
         Ok((!self.followed.lock().is_empty()).then_some(Started { warnings: told, needs_retry }))
     }

@@ -22,7 +22,7 @@ use crate::{
     error::listed,
     identity::SourceId,
     partition::check_continuity,
-    survey::{SourceTopic, TargetTopic},
+    survey::{SourceTopic, Survey, TargetTopic},
 };
 
 /// The result of a promotion.
@@ -51,6 +51,51 @@ pub(super) struct Candidates {
 }
 
 impl Candidates {
+    fn of(survey: Survey) -> Result<Self, MirrorError> {
+        let mut candidates = Self { omission: survey.omission, ..Self::default() };
+        for topic in survey.topics {
+            let source = match (topic.original(), &topic.target) {
+                (Ok(source), _) => source.clone(),
+                // Nothing can be stranded in a source that has deleted the topic.
+                (Err(_), TargetTopic::Promoted(info, _)) if topic.is_gone_from_source => {
+                    let writable = Writable { id: info.id, partitions: info.config.partitions, source_partitions: 0 };
+                    candidates.writable.insert(topic.name, writable);
+                    continue;
+                }
+                (Err(reason), _) => return Err(not_ready(&topic.name, reason)),
+            };
+            match topic.target {
+                TargetTopic::Missing => {
+                    // A topic without partitions has no ID to look up.
+                    let writable = Writable { id: TopicId(0), partitions: 0, source_partitions: source.partitions };
+                    candidates.writable.insert(topic.name, writable);
+                }
+                TargetTopic::Mirror(mirror) if mirror.config.partitions != source.partitions => {
+                    let reason = format!(
+                        "it has {} partitions, but {} in the source; keep `quorate mirror run TOPIC` running",
+                        mirror.config.partitions, source.partitions
+                    );
+                    return Err(not_ready(&topic.name, reason));
+                }
+                TargetTopic::Mirror(mirror) => drop(candidates.mirrors.insert(topic.name, (mirror, source))),
+                TargetTopic::Promoted(info, _) | TargetTopic::Ordinary(info) => {
+                    let writable = Writable {
+                        id: info.id,
+                        partitions: info.config.partitions,
+                        source_partitions: source.partitions,
+                    };
+                    candidates.writable.insert(topic.name, writable);
+                }
+            }
+        }
+        if candidates.mirrors.is_empty() && candidates.writable.is_empty() {
+            return Err(MirrorError::NoTopics(
+                "no topic of the source matches; see `quorate mirror status`".to_owned(),
+            ));
+        }
+        Ok(candidates)
+    }
+
     pub(super) fn partition_counts(&self) -> BTreeMap<TopicName, u32> {
         self.mirrors.iter().map(|(name, (_, source))| (name.clone(), source.partitions)).collect()
     }
@@ -76,9 +121,11 @@ impl Mirror {
         mut omitting: impl FnMut(&str),
         waiting: impl FnOnce(&UncopiedGroups),
     ) -> Result<Promoted, MirrorError> {
-        let candidates = self.candidates().await?;
-        let omission = candidates.omission.clone();
+        let survey = self.survey().await?;
+        survey.check_not_all_omitted()?;
+        let omission = survey.omission.clone();
         omission.iter().for_each(|warning| omitting(warning));
+        let candidates = Candidates::of(survey)?;
         self.check_writable(&candidates).await?;
         let mut promoted =
             Promoted { promoted_earlier: candidates.writable.keys().cloned().collect(), ..Promoted::default() };
@@ -119,51 +166,6 @@ impl Mirror {
         promoted.topics = counts.into_keys().collect();
         self.check_afterward(&candidates, &before).await?;
         Ok(promoted)
-    }
-
-    async fn candidates(&self) -> Result<Candidates, MirrorError> {
-        let survey = self.survey().await?;
-        let mut candidates = Candidates { omission: survey.omission, ..Candidates::default() };
-        for topic in survey.topics {
-            let source = match (topic.original(), &topic.target) {
-                (Ok(source), _) => source.clone(),
-                // Nothing can be stranded in a source that has deleted the topic.
-                (Err(_), TargetTopic::Promoted(info, _)) if topic.is_gone_from_source => {
-                    let writable = Writable { id: info.id, partitions: info.config.partitions, source_partitions: 0 };
-                    candidates.writable.insert(topic.name, writable);
-                    continue;
-                }
-                (Err(reason), _) => return Err(not_ready(&topic.name, reason)),
-            };
-            match topic.target {
-                TargetTopic::Missing => {
-                    // A topic without partitions has no ID to look up.
-                    let writable = Writable { id: TopicId(0), partitions: 0, source_partitions: source.partitions };
-                    candidates.writable.insert(topic.name, writable);
-                }
-                TargetTopic::Mirror(mirror) if mirror.config.partitions != source.partitions => {
-                    let reason = format!(
-                        "it has {} partitions, but {} in the source; keep `quorate mirror run TOPIC` running",
-                        mirror.config.partitions, source.partitions
-                    );
-                    return Err(not_ready(&topic.name, reason));
-                }
-                TargetTopic::Mirror(mirror) => drop(candidates.mirrors.insert(topic.name, (mirror, source))),
-                TargetTopic::Promoted(info, _) | TargetTopic::Ordinary(info) => {
-                    let writable = Writable {
-                        id: info.id,
-                        partitions: info.config.partitions,
-                        source_partitions: source.partitions,
-                    };
-                    candidates.writable.insert(topic.name, writable);
-                }
-            }
-        }
-        if candidates.mirrors.is_empty() && candidates.writable.is_empty() {
-            let no_match = || "no topic of the source matches; see `quorate mirror status`".to_owned();
-            return Err(MirrorError::NoTopics(candidates.omission.unwrap_or_else(no_match)));
-        }
-        Ok(candidates)
     }
 
     /// Checks that the selected topics that are not mirrors exist here, and have all records of the source.
@@ -207,7 +209,7 @@ impl Mirror {
     /// Copies the configs once more, and reads them back.
     async fn with_final_configs(&self, counts: &BTreeMap<TopicName, u32>) -> Result<Candidates, MirrorError> {
         for is_read_back in [false, true] {
-            let candidates = self.candidates().await?;
+            let candidates = Candidates::of(self.survey().await?)?;
             if candidates.partition_counts() != *counts {
                 break;
             }

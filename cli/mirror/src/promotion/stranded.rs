@@ -20,12 +20,18 @@ pub struct StrandedRange {
     pub offsets: Range<u64>,
     /// True if the source has lost or replaced copied records, so that the range may include some that were copied.
     pub has_diverged: bool,
+    /// True if the earlier offsets were copied from an unknown cluster. A restore loses that information.
+    is_source_unknown: bool,
 }
 
 impl fmt::Display for StrandedRange {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { topic, partition, offsets, has_diverged } = self;
-        let doubt = if *has_diverged { " (whose log has changed since it was copied)" } else { "" };
+        let Self { topic, partition, offsets, has_diverged, is_source_unknown } = self;
+        let doubt = match (has_diverged, is_source_unknown) {
+            (true, _) => " (whose log has changed since it was copied)",
+            (false, true) => " (and all earlier ones if it was copied from another cluster, which is not recorded)",
+            (false, false) => "",
+        };
         write!(formatter, "{} to {} in partition {partition} of {topic}{doubt}", offsets.start, offsets.end - 1)
     }
 }
@@ -90,7 +96,14 @@ impl Mirror {
         };
         let offsets = same_to.max(bounds.log_start)..bounds.high_watermark;
         let has_diverged = same_to < copied_to;
-        let range = StrandedRange { topic: partition.topic, partition: partition.index, offsets, has_diverged };
+        let is_source_unknown = source.is_none() && same_to > 0;
+        let range = StrandedRange {
+            topic: partition.topic,
+            partition: partition.index,
+            offsets,
+            has_diverged,
+            is_source_unknown,
+        };
         Ok((!range.offsets.is_empty()).then_some(range))
     }
 }

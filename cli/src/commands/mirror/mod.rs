@@ -38,8 +38,8 @@ pub(crate) async fn run(context: &Context, command: MirrorCommand) -> Result<(),
 /// The source, and what to take from it.
 #[derive(Debug, Args)]
 struct SourceArgs {
-    /// Topics, or prefixes such as 'price*'; '*' is all current and former mirrors, and all topics that do not begin
-    /// with __
+    /// Topics, or prefixes such as 'price*'; '*' is all topics that do not begin with __, and all current and former
+    /// mirrors of the source
     #[arg(value_name = "TOPIC", required = true, value_parser = topic_pattern)]
     topics: Vec<TopicPattern>,
     /// Brokers of the source: Apache Kafka, or another Quorate cluster [default: bootstrap.servers in --source-config]
