@@ -4,6 +4,7 @@ import os
 import random
 import socket
 import sys
+from collections import deque
 
 HOST = "127.0.0.1"
 # The distance from a node's client port to its other ports, as `quorate local` assigns them.
@@ -14,6 +15,8 @@ NODES_MAX = 4
 # Below the ports that systems assign to outgoing connections.
 DEFAULT_RANGE = "20000-32200"
 ATTEMPTS = 100
+# The ports of the last calls. A test may choose those of several servers before it starts any.
+recent: deque[set[int]] = deque(maxlen=8)
 
 
 def free_ports() -> int:
@@ -21,7 +24,9 @@ def free_ports() -> int:
     first, last = map(int, os.environ.get("PORTS", DEFAULT_RANGE).split("-"))
     for _ in range(ATTEMPTS):
         base = random.randrange(first, last - HTTP_OFFSET - NODES_MAX + 2)
-        if all(is_free(base + offset + node) for offset in (0, PEER_OFFSET, HTTP_OFFSET) for node in range(NODES_MAX)):
+        ports = {base + offset + node for offset in (0, PEER_OFFSET, HTTP_OFFSET) for node in range(NODES_MAX)}
+        if ports.isdisjoint(set().union(*recent)) and all(map(is_free, ports)):
+            recent.append(ports)
             return base
     sys.exit(f"found no free ports on {HOST} between {first} and {last}; set PORTS to another range")
 
