@@ -1,21 +1,26 @@
 //! A fake node for unit tests. The test chooses its responses and its protocol version.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
-use std::net::Ipv4Addr;
+use std::{
+    net::Ipv4Addr,
+    time::{Duration, Instant},
+};
 
 use futures::{StreamExt, future::ready};
 use quorate_cluster_config::{
     Address, ClusterId, NodeId, ReplicaId, TopicConfig, TopicId, limits::CLIENT_FRAME_BYTES_MAX,
 };
 use quorate_protocol::{
-    ClusterInfo, IDENTITY_SINCE, MessageTransport, NodeIdentity, NodeInfo, NodeState, PartitionInfo, QuorateApiRequest,
-    QuorateApiResponse, ReplicaInfo, ReplicaRole, TopicInfo, TopicsResponse,
+    ApiError, ClusterInfo, ErrorCode, IDENTITY_SINCE, MessageTransport, NodeIdentity, NodeInfo, NodeState,
+    PartitionInfo, QuorateApiRequest, QuorateApiResponse, ReplicaInfo, ReplicaRole, TopicInfo, TopicsResponse,
 };
 use tarpc::server::{BaseChannel, Channel, serve};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},
 };
+
+use crate::{Client, routing::Refreshed};
 
 /// Starts a node that runs at most `requests_max` requests of a connection concurrently; returns its address.
 pub(crate) fn start(
@@ -118,4 +123,15 @@ pub(crate) fn topics(address: &Address) -> TopicsResponse {
         recoveries: Vec::new(),
     };
     TopicsResponse { metadata_index: 1, nodes: vec![node_info], topics: vec![topic] }
+}
+
+/// The response of a node that has not applied the creation of a topic, or hides that topic.
+pub(crate) fn unknown_topic() -> QuorateApiResponse {
+    QuorateApiResponse::Topics(Err(ApiError::new(ErrorCode::UnknownTopic, "no topic has the id")))
+}
+
+/// Returns true if a refresh concludes that a topic no longer exists.
+pub(crate) async fn is_gone(client: &Client, topic: TopicId) -> bool {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    matches!(client.router().refresh(topic, deadline).await, Refreshed::Gone(_))
 }

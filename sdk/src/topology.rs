@@ -4,7 +4,7 @@
 //! partition's leader, and the highest metadata index determines the list of nodes, so the merge order does not matter.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, HashMap, HashSet},
     time::Instant,
 };
 
@@ -29,6 +29,8 @@ pub(crate) struct Topology {
     replicas: HashMap<(TopicId, PartitionIndex), Replicas>,
     /// Kept after a topic is gone, because a cluster that is reset to an earlier state assigns its ID again.
     topics: HashMap<TopicId, KnownTopic>,
+    /// The topics of which a node has returned only the ID, so that `metadata_index` may precede their creation.
+    undescribed: HashSet<TopicId>,
     /// The number of topic descriptions that were merged.
     descriptions: u64,
     /// Notified when a newer leader becomes known.
@@ -78,6 +80,22 @@ impl Topology {
 
     pub(crate) fn note_metadata_index(&mut self, index: u64) {
         self.metadata_index = self.metadata_index.max(index);
+    }
+
+    /// Learns from a response that has the ID of a topic, but no metadata index.
+    pub(crate) fn note_topic_id(&mut self, topic: TopicId) {
+        if self.undescribed.len() >= KNOWN_TOPICS_MAX {
+            // Only topics that were deleted before their first lookup accumulate.
+            self.undescribed.clear();
+        }
+        if !self.topics.contains_key(&topic) {
+            self.undescribed.insert(topic);
+        }
+    }
+
+    /// Returns true if the topic has been created, but a node may respond before it has applied that.
+    pub(crate) fn is_undescribed(&self, topic: TopicId) -> bool {
+        self.undescribed.contains(&topic)
     }
 
     pub(crate) fn merge_topics(&mut self, response: &TopicsResponse) {
@@ -131,6 +149,7 @@ impl Topology {
 
     fn remember(&mut self, topic: &TopicInfo) {
         self.descriptions += 1;
+        self.undescribed.remove(&topic.id);
         let known = self.topics.entry(topic.id).or_insert_with(|| KnownTopic {
             name: topic.name.clone(),
             created_at: topic.created_at,

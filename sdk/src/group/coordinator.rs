@@ -57,15 +57,22 @@ impl Client {
                 api.coordinate(context, request).await
             }
         });
-        asked.await
+        let response = asked.await?;
+        if let GroupResponse::Assignment(assignment) = &response {
+            let mut topology = self.router().topology_mut();
+            assignment.topics.iter().for_each(|assigned| topology.note_topic_id(assigned.topic));
+        }
+        Ok(response)
     }
 
     /// The topic whose partitions are the coordinators.
     pub(crate) async fn coordinators(&self) -> Result<TopicId, Error> {
         let topic = self.router().coordinators();
-        let looked_up = topic.get_or_try_init(|| {
+        let looked_up = topic.get_or_try_init(|| async {
             let call = self.call("find the group coordinators");
-            self.router().call_any(call, |api, context| async move { api.consumer_groups_topic(context).await })
+            let found =
+                self.router().call_any(call, |api, context| async move { api.consumer_groups_topic(context).await });
+            found.await.inspect(|topic| self.router().topology_mut().note_topic_id(*topic))
         });
         looked_up.await.copied()
     }
@@ -108,5 +115,58 @@ pub(crate) fn unexpected(action: &str, response: &impl Debug) -> Error {
             "internal error: unexpected response from the coordinator: {response:?}; report this as a bug"
         ),
         outcome_unknown: true,
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use std::sync::{Arc, OnceLock};
+
+    use quorate_protocol::{
+        AssignedTopic, Assignment, QuorateApiRequest, QuorateApiResponse, TopicSelector, VERSION_MAX,
+    };
+
+    use super::*;
+    use crate::{connector::Connector, test_node};
+
+    #[tokio::test]
+    async fn the_topic_of_the_coordinators_is_not_gone_while_nodes_lag_behind_its_creation() {
+        let address = test_node::start(VERSION_MAX, 8, |request| match request {
+            QuorateApiRequest::ConsumerGroupsTopic {} => QuorateApiResponse::ConsumerGroupsTopic(Ok(TopicId(2))),
+            _ => test_node::unknown_topic(),
+        });
+        let client = Client::new(vec![address], Duration::from_secs(60), Connector::default());
+        assert!(test_node::is_gone(&client, TopicId(2)).await);
+        client.coordinators().await.unwrap();
+        assert!(!test_node::is_gone(&client, TopicId(2)).await);
+    }
+
+    #[tokio::test]
+    async fn an_assigned_topic_is_not_gone_until_a_node_has_described_it() {
+        const ASSIGNED: TopicId = TopicId(2);
+        let described = Arc::new(OnceLock::new());
+        let coordinators = Arc::clone(&described);
+        let address = test_node::start(VERSION_MAX, 8, move |request| match request {
+            QuorateApiRequest::Topics { request } if request.selector == TopicSelector::Id(TopicId(1)) => {
+                QuorateApiResponse::Topics(Ok(coordinators.get().cloned().unwrap()))
+            }
+            QuorateApiRequest::Coordinate { .. } => {
+                let topic = AssignedTopic { topic: ASSIGNED, name: "new".parse().unwrap(), partitions: vec![0] };
+                let assignment = Assignment { epoch: 1, topics: vec![topic] };
+                QuorateApiResponse::Coordinate(Ok(GroupResponse::Assignment(assignment)))
+            }
+            _ => test_node::unknown_topic(),
+        });
+        let mut topic = described.get_or_init(|| test_node::topics(&address)).topics[0].clone();
+        let client = Client::new(vec![address], Duration::from_secs(60), Connector::default());
+        let coordinator = PartitionId { topic: topic.id, index: 0 };
+        client.ask_coordinator(coordinator, client.call("join"), GroupRequest::List).await.unwrap();
+        assert!(!test_node::is_gone(&client, ASSIGNED).await);
+
+        // Nodes now wait until they have applied its creation, so they can only be hiding it.
+        topic.id = ASSIGNED;
+        client.router().topology_mut().merge_topic(&topic);
+        assert!(test_node::is_gone(&client, ASSIGNED).await);
     }
 }

@@ -83,6 +83,7 @@ impl Router {
     }
 
     async fn ask_several(self: &Arc<Self>, topic: TopicId, deadline: Instant) -> Refreshed {
+        let is_undescribed = self.topology().is_undescribed(topic);
         let mut addresses = self.addresses();
         if addresses.len() > NODES_ASKED {
             let first = rand::random_range(0..addresses.len());
@@ -114,8 +115,9 @@ impl Router {
             }
             until = until.min(Instant::now() + MORE_ANSWERS_WAIT);
         }
-        // One node that does not know the topic may lag behind. A majority of the asked nodes does not.
-        if known == 0 && 2 * unknown > asked {
+        // One node that does not know the topic may lag behind. So may all, if the request could not make them wait for
+        // its creation.
+        if known == 0 && 2 * unknown > asked && !is_undescribed {
             self.topology_mut().forget_partitions(topic);
             let message = format!(
                 "the topic with id {topic} was not found: it was deleted, or you no longer have any permission on it"

@@ -156,7 +156,8 @@ impl Client {
                 _ => Ok(Ok(None)),
             }
         };
-        self.router().call_any(self.call(action), ask).await
+        let topic = self.router().call_any(self.call(action), ask).await?;
+        Ok(topic.inspect(|topic| self.router().topology_mut().note_topic_id(*topic)))
     }
 
     pub(super) async fn transaction_coordinator(
@@ -196,4 +197,26 @@ pub(super) fn parse_id(id: &str) -> Result<TransactionalId, Error> {
 /// Returns the error for a node that would not understand a request about transactions.
 pub(crate) fn not_upgraded() -> ApiError {
     ApiError::new(ErrorCode::NotUpgraded, "the node runs an older build without transactions; upgrade all nodes")
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use std::time::Duration;
+
+    use quorate_protocol::{QuorateApiRequest, QuorateApiResponse, VERSION_MAX};
+
+    use super::*;
+    use crate::{connector::Connector, test_node};
+
+    #[tokio::test]
+    async fn the_topic_of_the_coordinators_is_not_gone_while_nodes_lag_behind_its_creation() {
+        let address = test_node::start(VERSION_MAX, 8, |request| match request {
+            QuorateApiRequest::TransactionsTopic { .. } => QuorateApiResponse::TransactionsTopic(Ok(Some(TopicId(2)))),
+            _ => test_node::unknown_topic(),
+        });
+        let client = Client::new(vec![address], Duration::from_secs(60), Connector::default());
+        client.transactions_topic("begin", true).await.unwrap();
+        assert!(!test_node::is_gone(&client, TopicId(2)).await);
+    }
 }
