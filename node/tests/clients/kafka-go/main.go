@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"os"
 	"strconv"
 	"strings"
@@ -41,8 +42,10 @@ func read(partition int, isolation kafka.IsolationLevel) {
 	must(connection.Close())
 	fmt.Println("first", partition, first)
 	fmt.Println("last", partition, last)
+	// MaxWait is the timeout of a fetch. The broker is asked to wait a second less, or three quarters of a shorter timeout.
 	reader := kafka.NewReader(kafka.ReaderConfig{
-		Brokers: servers, Topic: topic, Partition: partition, IsolationLevel: isolation, MaxWait: 200 * time.Millisecond,
+		Brokers: servers, Topic: topic, Partition: partition, IsolationLevel: isolation, MaxWait: 1200 * time.Millisecond,
+		ErrorLogger: kafka.LoggerFunc(log.Printf),
 	})
 	// The client has no position beyond its last record. After several fetches without records, it has delivered all.
 	for idle := int64(0); idle < 4; {
