@@ -7,6 +7,7 @@ mod damage;
 mod deletion;
 mod membership;
 mod mid_commit;
+mod recycling;
 mod schedule;
 mod vote_loss;
 
@@ -18,7 +19,7 @@ use std::{
 use quorate::{Client, PartitionId, ReplicaId, ReplicaRole};
 use tokio::time::sleep;
 
-use super::{Action, Commits, Entry, Observer, Role, State, Step, aim};
+use super::{Action, Commits, Entry, NemesisKind, Observer, Role, State, Step, aim};
 use crate::{
     chaos::{
         cluster::{ChaosCluster, connect},
@@ -169,7 +170,12 @@ impl<'a> Injector<'a> {
     async fn act(&mut self, step: &Step, action: Action) -> Result<Action, String> {
         let fault = step.fault;
         Ok(match action.clone() {
-            Action::Kill(nodes) => Action::Kill(self.kill(step, &nodes).await?),
+            Action::Kill(nodes) => {
+                if step.kind == NemesisKind::PowerCut {
+                    self.await_recycling(&nodes).await;
+                }
+                Action::Kill(self.kill(step, &nodes).await?)
+            }
             Action::Pause(nodes) => Action::Pause(self.pause(fault, &nodes)?),
             Action::PauseKill(nodes) => {
                 let hit = self.take(fault, Held::Killed, &nodes, |held| held.is_none())?;
