@@ -109,6 +109,11 @@ pub trait Host: Debug + Send + Sync + 'static {
         self.look()
     }
 
+    /// Waits for a limited time until [`look`](Self::look) reflects the metadata up to this index.
+    fn wait_for_metadata(&self, _index: u64) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
+
     /// Extends the timeout of a request to other nodes by the delays that the node has measured.
     fn extended(&self, timeout: Duration) -> Duration {
         timeout

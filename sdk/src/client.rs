@@ -65,6 +65,13 @@ impl Client {
         Self { spare_producers: with.spare_producers.clone(), ..self }
     }
 
+    /// Returns the newest metadata index that this client has seen. It includes the client's own changes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn metadata_index(&self) -> u64 {
+        self.router.topology().metadata_index()
+    }
+
     pub(crate) fn new(mut servers: Vec<Address>, timeout: Duration, connector: Connector) -> Self {
         if connector.socket.is_some() {
             // A placeholder address for the only reachable node.

@@ -27,6 +27,8 @@ pub(super) struct Snapshot {
 pub(super) async fn see(shared: &Shared, caller: &Caller) -> Result<Snapshot, Problem> {
     let rights = Rights::of(caller).await?;
     if rights.may_monitor() {
+        // Another node may have executed the user's last change.
+        shared.host.wait_for_metadata(caller.client.metadata_index()).await;
         let mut sight = shared.host.look().await.map_err(Problem::not_ready)?;
         if sight.info.leaderless_partition_count > 0 {
             drop_leaders_without_majority(&sight.info, Arc::make_mut(&mut sight.topics).as_mut_slice());

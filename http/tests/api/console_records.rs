@@ -245,6 +245,32 @@ async fn a_group_goes_on_exactly_where_its_page_says() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_list_of_groups_shows_a_reset_and_a_deletion_at_once() {
+    let api = with(2, numbered(10)).await;
+    let topic = api.client.topic(&orders()).await.unwrap().id;
+    let offsets = [(PartitionId { topic, index: 0 }, Some(0))];
+    api.client.reset_group(&Name::parse("billing").unwrap(), &offsets).await.unwrap();
+    let lists_partitions = async |count: u32| {
+        let page = api.get("/console/groups").await;
+        assert!(page.text().contains(&format!(">{count}</td></tr>")), "{}", page.text());
+    };
+    lists_partitions(1).await;
+
+    let reset = "/console/groups/billing/reset";
+    let asked = api.get(&format!("{reset}?topic=shop/orders&to=first")).await;
+    let [topic, offsets, seen] = ["topic", "offsets", "confirm_seen"].map(|name| hidden(&asked, name));
+    let fields = format!("topic={topic}&offsets={offsets}&confirm_seen={seen}&confirm_name=billing");
+    assert_eq!(post(&api, reset, &fields).await.status, StatusCode::SEE_OTHER);
+    lists_partitions(2).await;
+
+    let delete = "/console/groups/billing/delete";
+    let fields = format!("confirm_name=billing&confirm_seen={}", hidden(&api.get(delete).await, "confirm_seen"));
+    assert_eq!(post(&api, delete, &fields).await.status, StatusCode::SEE_OTHER);
+    let page = api.get("/console/groups").await;
+    assert!(page.text().contains("No consumer group"), "{}", page.text());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_group_that_falls_behind_stands_first_and_grows() {
     let api = with(1, numbered(10)).await;
     let topic = api.client.topic(&orders()).await.unwrap().id;

@@ -111,6 +111,15 @@ impl Host for NodeHost {
         Box::pin(self.sight(|joined| joined.look_at_changes().into()))
     }
 
+    fn wait_for_metadata(&self, index: u64) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Some(joined) = self.broker.cluster.joined() {
+                // A node that stays behind still shows what it knows.
+                _ = joined.wait_for_metadata(index).await;
+            }
+        })
+    }
+
     fn stopping(&self) -> BoxFuture<'_, ()> {
         Box::pin(stopped(self.stopping.clone()))
     }

@@ -4,6 +4,7 @@
 
 mod connection_limits;
 mod exchange;
+mod lagging;
 mod nodes;
 mod protocol;
 mod restores;

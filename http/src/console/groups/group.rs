@@ -6,7 +6,10 @@ use std::{
     time::Duration,
 };
 
-use axum::{extract::Path, response::Response};
+use axum::{
+    extract::{Path, State},
+    response::Response,
+};
 use maud::{Markup, html};
 use quorate::{
     CommittedOffset, GroupInfo, GroupRight, GroupState, Lag, MemberInfo, Name, PartitionId, TopicId, TopicName,
@@ -14,6 +17,7 @@ use quorate::{
 
 use super::{address, list::state_of, named};
 use crate::{
+    Shared,
     caller::Caller,
     console::{
         confirm::Danger,
@@ -226,12 +230,17 @@ fn actions(group: &GroupInfo, names: &BTreeMap<TopicId, TopicName>) -> Markup {
     }
 }
 
-pub(super) async fn delete(caller: Caller, Path(group): Path<String>, fields: Fields) -> Response {
-    let page = delete_group(&caller, &group, &fields).await;
+pub(super) async fn delete(
+    State(shared): State<Shared>,
+    caller: Caller,
+    Path(group): Path<String>,
+    fields: Fields,
+) -> Response {
+    let page = delete_group(&shared, &caller, &group, &fields).await;
     layout::page_or_problem(&caller, Section::Groups, page)
 }
 
-async fn delete_group(caller: &Caller, group: &str, fields: &Fields) -> Result<Response, Problem> {
+async fn delete_group(shared: &Shared, caller: &Caller, group: &str, fields: &Fields) -> Result<Response, Problem> {
     let mut group = caller.client.group(&named(group)?).await?;
     let topic = fields.raw("topic").map(topics::named).transpose()?;
     let mut action = format!("Delete group {}", group.name);
@@ -261,6 +270,7 @@ async fn delete_group(caller: &Caller, group: &str, fields: &Fields) -> Result<R
         Some(topic) => _ = caller.client.delete_offsets(&group.name, topic).await?,
         None => caller.client.delete_group(&group.name).await?,
     }
+    shared.lags.invalidate(caller);
     Ok(layout::go_to("/console/groups"))
 }
 

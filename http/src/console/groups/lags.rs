@@ -62,6 +62,10 @@ pub(super) struct Behind {
 /// ones.
 type Key = (Option<LoginName>, bool);
 
+fn key(caller: &Caller) -> Key {
+    (caller.login.clone(), caller.visitor.from.ip().to_canonical().is_loopback())
+}
+
 /// The latest result for each user.
 #[derive(Debug)]
 pub(crate) struct Lags(Mutex<LruCache<Key, Arc<tokio::sync::Mutex<Last>>>>);
@@ -85,8 +89,7 @@ impl Lags {
     pub(super) async fn of(&self, shared: &Shared, caller: &Caller) -> Result<Arc<Vec<Group>>, Problem> {
         // Reject a user who has lost access, even if a result is cached.
         Rights::of(caller).await?;
-        let key = (caller.login.clone(), caller.visitor.from.ip().to_canonical().is_loopback());
-        let last = self.0.lock().get_or_insert(key, Arc::default).clone();
+        let last = self.0.lock().get_or_insert(key(caller), Arc::default).clone();
         let mut last = last.lock_owned().await;
         let begun = Instant::now();
         if last.fresh_until.is_some_and(|until| until > begun) {
@@ -103,6 +106,11 @@ impl Lags {
             Ok::<_, Problem>(last.groups.clone())
         });
         looking.await.map_err(|error| Problem::internal(error.to_string()))?
+    }
+
+    /// Discards the result of a user who has changed a group, so that the next page shows the change.
+    pub(super) fn invalidate(&self, caller: &Caller) {
+        self.0.lock().pop(&key(caller));
     }
 }
 

@@ -1,13 +1,17 @@
 //! The page that resets the offsets of a consumer group. It shows the previous and new offset of each partition, and
 //! commits exactly the offsets shown.
 
-use axum::{extract::Path, response::Response};
+use axum::{
+    extract::{Path, State},
+    response::Response,
+};
 use maud::{Markup, html};
 use quorate::{GroupInfo, GroupState, PartitionIndex, Position, TopicInfo, TopicName};
 use quorate_views::{ResetError, ResetOffsets, ResetPartitionView, ResetView, apply_reset, plan_reset};
 
 use super::{address, group::seen, named};
 use crate::{
+    Shared,
     caller::Caller,
     console::{
         confirm::Danger,
@@ -20,12 +24,17 @@ use crate::{
     problem::Problem,
 };
 
-pub(super) async fn show(caller: Caller, Path(group): Path<String>, fields: Fields) -> Response {
-    let page = page(&caller, &group, &fields).await;
+pub(super) async fn show(
+    State(shared): State<Shared>,
+    caller: Caller,
+    Path(group): Path<String>,
+    fields: Fields,
+) -> Response {
+    let page = page(&shared, &caller, &group, &fields).await;
     layout::page_or_problem(&caller, Section::Groups, page)
 }
 
-async fn page(caller: &Caller, group: &str, fields: &Fields) -> Result<Response, Problem> {
+async fn page(shared: &Shared, caller: &Caller, group: &str, fields: &Fields) -> Result<Response, Problem> {
     let group = caller.client.group(&named(group)?).await?;
     let title = format!("Reset group {}", group.name);
     if group.state != GroupState::Empty {
@@ -41,7 +50,7 @@ async fn page(caller: &Caller, group: &str, fields: &Fields) -> Result<Response,
         topic => offsets_wanted(caller, topic, fields).await.map_err(|problem| Some(problem.detail)),
     };
     match wanted {
-        Ok((topic, offsets)) => reset(caller, &group, &topic, offsets, fields).await,
+        Ok((topic, offsets)) => reset(shared, caller, &group, &topic, offsets, fields).await,
         Err(why) => {
             let topics = caller.client.topics().await?;
             Ok(layout::page(caller, Section::Groups, &title, form(&group, &topics, fields, why.as_deref())))
@@ -51,6 +60,7 @@ async fn page(caller: &Caller, group: &str, fields: &Fields) -> Result<Response,
 
 /// Asks the user to confirm the offsets, and commits them once confirmed.
 async fn reset(
+    shared: &Shared,
     caller: &Caller,
     group: &GroupInfo,
     topic: &TopicInfo,
@@ -71,6 +81,7 @@ async fn reset(
         return Ok(page);
     }
     apply_reset(&caller.client, &group.name, topic, &offsets).await?;
+    shared.lags.invalidate(caller);
     Ok(layout::go_to(&address(&group.name)))
 }
 
