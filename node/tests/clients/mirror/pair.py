@@ -70,10 +70,11 @@ def offsets(cluster, topic, partitions):
     """Returns the first offsets and the end offsets, or nothing while a partition is unavailable."""
     queries = [[f"-t{topic}:{partition}:{time}" for partition in range(partitions)] for time in (-2, -1)]
     found = [topics.kcat(cluster, "-Q", *query) for query in queries]
-    if any(one.returncode for one in found):
+    # Each line reads `TOPIC [PARTITION] offset OFFSET`. If only some partitions fail, kcat appends their errors, and exits with 0.
+    endings = [line.split()[-1] for one in found for line in sorted(one.stdout.splitlines())]
+    if any(one.returncode for one in found) or not all(map(str.isdigit, endings)):
         return []
-    # Each line reads `TOPIC [PARTITION] offset OFFSET`.
-    return [int(line.split()[-1]) for one in found for line in sorted(one.stdout.splitlines())]
+    return list(map(int, endings))
 
 
 def dump(cluster, topic):
