@@ -10,7 +10,7 @@ use std::{
 use parking_lot::Mutex;
 
 use crate::{
-    BackgroundBudget, JournalOptions, LogWriters, ScrubOptions, TailCache, WriterStats,
+    BackgroundBudget, JournalOptions, LogWriters, ScrubOptions, TailCache, Vfs, WriterStats,
     journal::{Journals, discard_obsolete, retry_replay},
     open_logs::OpenLogs,
     read::OpenSegments,
@@ -159,6 +159,15 @@ impl LogEngine {
     pub fn replay_incomplete_logs(&self, journal: &JournalOptions) -> io::Result<()> {
         let _one = self.unreplayed.lock();
         retry_replay(journal)
+    }
+
+    /// Closes the log in this directory, even if a task still holds it: later writes are rejected, and no thread changes
+    /// its files once this returns. Call it before the directory is removed. Blocks.
+    ///
+    /// # Errors
+    /// If the queued writes of the log do not complete within 30 seconds. The call can be repeated.
+    pub fn close_log(&self, vfs: &Arc<dyn Vfs>, directory: &Path) -> io::Result<()> {
+        self.logs.close(&self.writers, vfs, directory).map(drop)
     }
 
     /// Records that the log in this directory was removed. Each later [`erase_journal`](Self::erase_journal) covers it.

@@ -21,7 +21,7 @@ use crate::{
     segment_file::SegmentFile,
     shared::Shared,
     state::{NewSegment, Segment, State},
-    write::{Job, MaintenanceJob, Mark, Roll, WriteJob, WriterHandle, checkpoint_state},
+    write::{Job, MaintenanceJob, Mark, Roll, WriteJob, checkpoint_state},
 };
 
 #[cfg(feature = "planted-bugs")]
@@ -54,7 +54,6 @@ pub struct LogOptions {
 /// An open log. Dropping it stops all background work on its files, except writes that are queued already.
 pub struct Log {
     shared: Arc<Shared>,
-    writer: WriterHandle,
     /// Keeps the engine's threads running while the log is open.
     engine: Arc<LogEngine>,
 }
@@ -68,17 +67,18 @@ impl std::fmt::Debug for Log {
 impl Drop for Log {
     fn drop(&mut self) {
         self.shared.close();
-        self.writer.close(&self.shared);
+        self.engine.writers().close(&self.shared);
     }
 }
 
 impl Log {
     pub(crate) fn new(shared: Arc<Shared>, engine: Arc<LogEngine>) -> Self {
         engine.logs().add(&shared);
-        Self { shared, writer: engine.writers().assign(), engine }
+        Self { shared, engine }
     }
 
-    /// Opens or creates the log in `directory`. Blocks. Recovery passes the log's contents to `recovery`.
+    /// Opens or creates the log in `directory`. Blocks. Recovery passes the log's contents to `recovery`. A
+    /// previous instance of the log is [closed](LogEngine::close_log) first.
     ///
     /// # Errors
     /// See [`OpenError`]. A rejected log is unchanged, unless the file system failed.
@@ -168,10 +168,10 @@ impl Log {
     /// for it.
     pub fn append(&self, frames: Vec<Frame>, done: Completion) -> Vec<u64> {
         let mut state = self.shared.lock();
-        if let Some(failure) = self.shared.failure() {
+        if let Some(failure) = self.shared.write_rejection() {
             // `done` may call this log again, so release the lock first.
             drop(state);
-            done(Err(failure.clone()));
+            done(Err(failure));
             return Vec::new();
         }
         let mut begun = Vec::new();
@@ -206,10 +206,10 @@ impl Log {
         #[cfg(feature = "planted-bugs")]
         let done = unless_told_early(done);
         let mut state = self.shared.lock();
-        if let Some(failure) = self.shared.failure() {
+        if let Some(failure) = self.shared.write_rejection() {
             // `done` may call this log again, so release the lock first.
             drop(state);
-            return done(Err(failure.clone()));
+            return done(Err(failure));
         }
         state.vote = Some(vote);
         state.unmarked = true;
@@ -222,10 +222,8 @@ impl Log {
     /// recovery would mistake later damage to the last entries for a torn tail. Call it about once a second.
     pub fn mark_if_idle(&self) {
         let mut state = self.shared.lock();
-        let number = state.active().extent.number;
         let end = state.active().extent.end;
-        let synced = state.durable.segment == number && state.durable.position == end;
-        if state.unmarked && synced && state.vote.is_some() && self.shared.failure().is_none() {
+        if state.unmarked && state.is_synced() && state.vote.is_some() && self.shared.write_rejection().is_none() {
             state.unmarked = false;
             let bytes = state.push_vote();
             self.write(&state, end, vec![bytes], None);
@@ -272,8 +270,8 @@ impl Log {
     /// If `last` is before the start of the log.
     pub fn truncate_after(&self, last: Option<u64>) -> Result<Option<u64>, LogFailure> {
         let mut state = self.shared.lock();
-        if let Some(failure) = self.shared.failure() {
-            return Err(failure.clone());
+        if let Some(failure) = self.shared.write_rejection() {
+            return Err(failure);
         }
         let from = last.map_or(0, |last| last + 1);
         if from >= state.next_index {
@@ -306,9 +304,9 @@ impl Log {
     /// If `start` is beyond the end of the log or its term differs from the log's.
     pub fn trim_prefix(&self, start: LogStart, done: Completion) {
         let mut state = self.shared.lock();
-        if let Some(failure) = self.shared.failure() {
+        if let Some(failure) = self.shared.write_rejection() {
             drop(state);
-            return done(Err(failure.clone()));
+            return done(Err(failure));
         }
         if start.index <= state.start.index {
             drop(state);
@@ -345,9 +343,9 @@ impl Log {
     /// before that brings the old log back.
     pub fn restart_at(&self, start: LogStart, state: Bytes, done: Completion) {
         let mut log_state = self.shared.lock();
-        if let Some(failure) = self.shared.failure() {
+        if let Some(failure) = self.shared.write_rejection() {
             drop(log_state);
-            return done(Err(failure.clone()));
+            return done(Err(failure));
         }
         let dropped = log_state.segments.iter().map(|segment| segment.file.clone()).collect();
         let NewSegment { file, header, base_index } = log_state.restart(start);
@@ -356,7 +354,7 @@ impl Log {
         let log = self.shared.clone();
         let mark = Self::mark(&log_state);
         let roll = Roll { log, file, header, mark, finished: Vec::new(), dropped, index: None, checkpoint };
-        self.writer.push(Job::Roll(Box::new(roll)));
+        self.submit(Job::Roll(Box::new(roll)));
         let position = log_state.active().extent.end;
         self.write(&log_state, position, Vec::new(), Some(done));
         log_state.check();
@@ -381,7 +379,11 @@ impl Log {
 
     /// Calls `done` once all writes queued so far are done.
     pub fn barrier(&self, done: impl FnOnce() + Send + 'static) {
-        self.writer.push(Job::Barrier { log: self.shared.id, done: Box::new(done) });
+        self.submit(Job::Barrier { log: self.shared.id, done: Box::new(done) });
+    }
+
+    fn submit(&self, job: Job) {
+        self.engine.writers().push(&self.shared, job);
     }
 
     fn mark(state: &State) -> Mark {
@@ -395,7 +397,7 @@ impl Log {
         let log = self.shared.clone();
         let file = state.active().file.clone();
         let mark = Self::mark(state);
-        self.writer.push(Job::Write(WriteJob { log, file, position, parts, mark, done }));
+        self.submit(Job::Write(WriteJob { log, file, position, parts, mark, done }));
     }
 
     /// Starts a new segment at the end of the log and returns its first log index. `dropped` are the segments that a
@@ -413,7 +415,7 @@ impl Log {
         let mark = Self::mark(state);
         let finished = vec![sealed.file];
         let roll = Roll { log, file, header, mark, finished, dropped, index, checkpoint: None };
-        self.writer.push(Job::Roll(Box::new(roll)));
+        self.submit(Job::Roll(Box::new(roll)));
         base_index
     }
 }

@@ -8,10 +8,14 @@ use std::{
         Arc, Weak,
         atomic::{AtomicUsize, Ordering::Relaxed},
     },
+    time::Duration,
 };
 
-use crate::{Vfs, shared::Shared};
+use crate::{LogWriters, Vfs, shared::Shared};
 use parking_lot::Mutex;
+
+/// Timeout for the queued writes of a log that is closed.
+const QUEUED_WRITES_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The registry of open logs, and the limit on their number.
 #[derive(Debug)]
@@ -79,19 +83,45 @@ impl OpenLogs {
             && self.all().iter().filter_map(Weak::upgrade).filter(|log| !log.is_closed()).count() >= max
     }
 
-    /// Closes the log that was open in this directory before. Its writes are done, but other work on its files may
-    /// still be running, such as a repair that waits for its peers.
+    /// Closes and returns the instances of the log in this directory. None of them changes a file afterwards, although
+    /// a task may still hold it, such as a repair that waits for its peers.
     ///
     /// # Errors
-    /// If a sync fails or has failed, and only the journal may have some bytes of the log. It must not be opened
-    /// without them.
-    pub(crate) fn close_predecessor(&self, vfs: &Arc<dyn Vfs>, directory: &Path) -> io::Result<()> {
+    /// If their queued writes do not complete in time.
+    pub(crate) fn close(
+        &self,
+        writers: &LogWriters,
+        vfs: &Arc<dyn Vfs>,
+        directory: &Path,
+    ) -> io::Result<Vec<Arc<Shared>>> {
         let here = self.logs.lock().by_directory.get(directory).cloned().unwrap_or_default();
-        here.iter().filter_map(Weak::upgrade).filter(|log| Arc::ptr_eq(&log.vfs, vfs)).try_for_each(|log| {
+        let close = |log: Arc<Shared>| {
             log.close();
+            // A write that has found the log open is queued once this lock is free.
+            let is_synced = log.lock().is_synced();
+            match is_synced || writers.wait(&log, QUEUED_WRITES_TIMEOUT) {
+                true => Ok(log),
+                false => Err(io::Error::new(io::ErrorKind::TimedOut, "earlier writes to the log have not completed")),
+            }
+        };
+        here.iter().filter_map(Weak::upgrade).filter(|log| Arc::ptr_eq(&log.vfs, vfs)).map(close).collect()
+    }
+
+    /// Like [`close`](Self::close), and syncs their segments, so that the log can be opened again.
+    ///
+    /// # Errors
+    /// Also if a sync fails or has failed, and only the journal may have some bytes of the log. It must not be opened
+    /// without them.
+    pub(crate) fn close_predecessors(
+        &self,
+        writers: &LogWriters,
+        vfs: &Arc<dyn Vfs>,
+        directory: &Path,
+    ) -> io::Result<()> {
+        for log in self.close(writers, vfs, directory)? {
             log.settle()?;
             log.lock().active().file.finish();
-            Ok(())
-        })
+        }
+        Ok(())
     }
 }

@@ -45,6 +45,8 @@ pub(crate) struct Preparation {
 pub(crate) struct Shared {
     /// Unique among all logs that this process has opened.
     pub(crate) id: u64,
+    /// The number of its writer thread.
+    pub(crate) writer: usize,
     pub(crate) vfs: Arc<dyn Vfs>,
     pub(crate) directory: PathBuf,
     /// The directory relative to the root of its journal, once that is known; `None` if it is elsewhere.
@@ -98,11 +100,13 @@ impl Shared {
         segment_bytes: u64,
         payload_bytes_max: u64,
         common: Common,
+        writer: usize,
         state: State,
     ) -> Self {
         static IDS: AtomicU64 = AtomicU64::new(0);
         Self {
             id: IDS.fetch_add(1, Relaxed),
+            writer,
             vfs,
             directory: state.directory.clone(),
             path_in_journal: OnceLock::new(),
@@ -146,6 +150,13 @@ impl Shared {
 
     pub(crate) fn failure(&self) -> Option<&LogFailure> {
         self.failure.get()
+    }
+
+    /// Returns why the log accepts no write: it is poisoned or closed. Keep the state locked from this call until the
+    /// write is queued, so that whoever closes the log can wait for it.
+    pub(crate) fn write_rejection(&self) -> Option<LogFailure> {
+        let closed = || LogFailure { reason: "the log is closed".into(), storage_full: false };
+        self.failure().cloned().or_else(|| self.is_closed().then(closed))
     }
 
     /// Poisons the log permanently. Returns the first failure.

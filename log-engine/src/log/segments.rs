@@ -66,7 +66,7 @@ impl Log {
     /// it.
     pub fn seal(&self) -> Option<u64> {
         let mut state = self.shared.lock();
-        if self.shared.failure().is_some() || state.active().extent.end == SEGMENT_HEADER_SIZE as u64 {
+        if self.shared.write_rejection().is_some() || state.active().extent.end == SEGMENT_HEADER_SIZE as u64 {
             return None;
         }
         let base_index = self.roll(&mut state, Vec::new());

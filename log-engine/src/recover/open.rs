@@ -53,7 +53,7 @@ pub(crate) fn open(
     options: &LogOptions,
     recovery: &mut dyn Recovery,
 ) -> Result<Opened, OpenError> {
-    engine.logs().close_predecessor(&vfs, directory).map_err(at(directory))?;
+    engine.logs().close_predecessors(engine.writers(), &vfs, directory).map_err(at(directory))?;
     // The limit is for new logs only. Existing ones always open.
     if !options.must_exist && engine.logs().is_full() {
         return Err(at(directory)(Shortage::Files.into()));
@@ -106,7 +106,9 @@ pub(crate) fn open(
     state.forget_trimmed(&listing.segments);
     state.check();
     let holes = missing(&state, &listing.segments);
-    let shared = Shared::new(vfs, options.segment_bytes, options.payload_bytes_max, engine.common().clone(), state);
+    let common = engine.common().clone();
+    let writer = engine.writers().assign();
+    let shared = Shared::new(vfs, options.segment_bytes, options.payload_bytes_max, common, writer, state);
     holes.into_iter().for_each(|(file, hole)| shared.report(&file, hole));
     let log = Log::new(Arc::new(shared), engine.clone());
     // Remove trimmed segments that a crash has left behind.

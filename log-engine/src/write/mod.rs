@@ -29,4 +29,4 @@ pub(crate) use publish::{
 };
 pub(crate) use recycling::Recycling;
 pub(crate) use roll::{Roll, create_first};
-pub(crate) use writers::{LogWriters, WriterHandle};
+pub(crate) use writers::LogWriters;

@@ -8,6 +8,7 @@ use std::{
         atomic::{AtomicUsize, Ordering::Relaxed},
         mpsc::channel,
     },
+    time::Duration,
 };
 
 use super::{
@@ -96,34 +97,33 @@ impl LogWriters {
         self.statuses.iter().for_each(|status| status.contents().note_removal(log));
     }
 
-    /// Assigns a new log to a queue, round-robin.
-    pub(crate) fn assign(self: &Arc<Self>) -> WriterHandle {
-        let at = self.next.fetch_add(1, Relaxed) % self.queues.len();
-        WriterHandle { queue: self.queues[at].clone(), writers: self.clone() }
+    /// Returns the thread for a new log, round-robin.
+    pub(crate) fn assign(&self) -> usize {
+        self.next.fetch_add(1, Relaxed) % self.queues.len()
+    }
+
+    pub(crate) fn push(&self, log: &Shared, job: Job) {
+        self.queues[log.writer].push(job);
+    }
+
+    /// Waits until the queued jobs of a log are done, at most for `timeout`. Returns whether they are.
+    pub(crate) fn wait(&self, log: &Shared, timeout: Duration) -> bool {
+        let (done, finished) = channel();
+        // The caller may have timed out.
+        self.push(log, Job::Barrier { log: log.id, done: Box::new(move || _ = done.send(())) });
+        finished.recv_timeout(timeout).is_ok()
+    }
+
+    /// Called when a log is dropped.
+    pub(crate) fn close(&self, log: &Arc<Shared>) {
+        if !self.statuses.is_empty() {
+            self.push(log, Job::Close(log.clone()));
+        }
     }
 }
 
 impl Drop for LogWriters {
     fn drop(&mut self) {
         self.queues.iter().for_each(|queue| queue.push(Job::Stop));
-    }
-}
-
-/// The queue of the thread that serves a log.
-pub(crate) struct WriterHandle {
-    queue: Arc<Queue>,
-    writers: Arc<LogWriters>,
-}
-
-impl WriterHandle {
-    pub(crate) fn push(&self, job: Job) {
-        self.queue.push(job);
-    }
-
-    /// Called when the log is closed.
-    pub(crate) fn close(&self, log: &Arc<Shared>) {
-        if !self.writers.statuses.is_empty() {
-            self.push(Job::Close(log.clone()));
-        }
     }
 }

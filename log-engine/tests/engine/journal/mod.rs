@@ -6,6 +6,7 @@ mod concurrency;
 mod erasure;
 mod failures;
 mod regions;
+mod reopening;
 mod start;
 mod unmounted;
 mod unreplayed;

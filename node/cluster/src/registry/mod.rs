@@ -345,6 +345,7 @@ impl Replicas {
         let record = record.clone();
         let delete = move || {
             let directory = environment.replica_directory(record.log);
+            environment.engine.close_log(&environment.vfs, &directory).map_err(|error| error.to_string())?;
             if environment.vfs.directory_exists(&directory) {
                 environment.vfs.remove_directory(&directory).map_err(|error| error.to_string())?;
             }

@@ -1,4 +1,4 @@
-//! Tests that background tasks skip idle replicas and notice every change.
+//! Tests that background tasks skip idle replicas, notice every change, and leave deleted replicas alone.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::{
@@ -124,4 +124,17 @@ async fn a_loop_leaves_idle_replicas_alone_and_hears_of_each_change() {
     assert!(changes.take(Watcher::Elections).is_empty(), "an entry does not concern elections");
     replica.raft().shutdown().await;
     changed(&replicas, Watcher::Elections, ReplicaId(5)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_late_tick_writes_nothing_to_a_deleted_replica() {
+    let replicas = Replicas::new(environment());
+    lead(&replicas, 1).await;
+    let replica = replicas.running(ReplicaId(1)).unwrap();
+    replicas.delete(&replicas.records.get(ReplicaId(1)).unwrap().unwrap()).await.unwrap();
+    let written = || replicas.environment().engine.stats().writers.bytes;
+    let before = written();
+    replica.tick().unwrap();
+    assert!(replica.raft().shutdown().await);
+    assert_eq!(written(), before);
 }
