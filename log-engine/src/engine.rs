@@ -161,8 +161,8 @@ impl LogEngine {
         retry_replay(journal)
     }
 
-    /// Closes the log in this directory, even if a task still holds it: later writes are rejected, and no thread changes
-    /// its files once this returns. Call it before the directory is removed. Blocks.
+    /// Closes the log in this directory, even if a task still holds it: later writes are rejected, and no file is
+    /// created once this returns. Call it before the directory is removed. Blocks.
     ///
     /// # Errors
     /// If the queued writes of the log do not complete within 30 seconds. The call can be repeated.

@@ -222,8 +222,10 @@ impl Log {
     /// recovery would mistake later damage to the last entries for a torn tail. Call it about once a second.
     pub fn mark_if_idle(&self) {
         let mut state = self.shared.lock();
+        let number = state.active().extent.number;
         let end = state.active().extent.end;
-        if state.unmarked && state.is_synced() && state.vote.is_some() && self.shared.write_rejection().is_none() {
+        let synced = state.durable.segment == number && state.durable.position == end;
+        if state.unmarked && synced && state.vote.is_some() && self.shared.write_rejection().is_none() {
             state.unmarked = false;
             let bytes = state.push_vote();
             self.write(&state, end, vec![bytes], None);

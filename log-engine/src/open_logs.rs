@@ -83,7 +83,7 @@ impl OpenLogs {
             && self.all().iter().filter_map(Weak::upgrade).filter(|log| !log.is_closed()).count() >= max
     }
 
-    /// Closes and returns the instances of the log in this directory. None of them changes a file afterwards, although
+    /// Closes and returns the instances of the log in this directory. None of them begins a write afterwards, although
     /// a task may still hold it, such as a repair that waits for its peers.
     ///
     /// # Errors
@@ -98,8 +98,8 @@ impl OpenLogs {
         let close = |log: Arc<Shared>| {
             log.close();
             // A write that has found the log open is queued once this lock is free.
-            let is_synced = log.lock().is_synced();
-            match is_synced || writers.wait(&log, QUEUED_WRITES_TIMEOUT) {
+            drop(log.lock());
+            match writers.wait(&log, QUEUED_WRITES_TIMEOUT) {
                 true => Ok(log),
                 false => Err(io::Error::new(io::ErrorKind::TimedOut, "earlier writes to the log have not completed")),
             }

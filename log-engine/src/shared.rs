@@ -209,10 +209,8 @@ impl Shared {
     pub(crate) fn close(&self) {
         self.closed.store(true, Release);
         drop(self.work.write());
-        let mut preparation = self.prepare();
-        preparation.closed = true;
-        preparation.ready = None;
-        drop(preparation);
+        // A queued roll still needs the file that is ready.
+        self.prepare().closed = true;
         self.open_segments.forget_log(self.id);
     }
 

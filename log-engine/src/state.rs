@@ -86,12 +86,6 @@ impl State {
         &self.segments[self.segments.len() - 1]
     }
 
-    /// Returns true if everything that was queued for the log is on stable storage.
-    pub(crate) fn is_synced(&self) -> bool {
-        let active = &self.active().extent;
-        self.durable.segment == active.number && self.durable.position == active.end
-    }
-
     /// Returns true if this is the file of a segment on the chain: not trimmed, truncated or replaced by a repair.
     pub(crate) fn has_file(&self, file: &Arc<SegmentFile>) -> bool {
         self.segments.iter().any(|segment| Arc::ptr_eq(&segment.file, file))

@@ -39,7 +39,7 @@ use crate::{
 };
 
 /// Timeout for a replica to shut down.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An error that left a proposal without a result.
 #[derive(Clone, Debug, thiserror::Error)]

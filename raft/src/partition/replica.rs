@@ -22,7 +22,7 @@ use crate::{
     environment::Environment,
     log_store::{LogStore, OUTDATED_READS_MAX},
     open::{ReplicaOpenError, open_log},
-    replica::{ProposeError, RaftReplica},
+    replica::{ProposeError, RaftReplica, SHUTDOWN_TIMEOUT},
     state_machine::{Machine, StateMachine},
     status::Role,
     store::ReplicaRecord,
@@ -126,6 +126,11 @@ impl PartitionReplica {
     #[must_use]
     pub fn raft(&self) -> &RaftReplica {
         &self.raft
+    }
+
+    /// Like [`RaftReplica::shutdown`], and also releases the key index, so that a new instance can use its files.
+    pub async fn shutdown(&self) -> bool {
+        self.raft.shutdown().await && tokio::time::timeout(SHUTDOWN_TIMEOUT, self.key_indexer.stop()).await.is_ok()
     }
 
     /// The leader time of an entry that is proposed now, milliseconds since 1970.

@@ -1,11 +1,14 @@
 //! A log that is reopened or removed while a task still holds its previous instance.
 
-use std::sync::{Arc, mpsc};
+use std::{
+    sync::{Arc, mpsc},
+    time::Duration,
+};
 
 use quorate_faulty_vfs::OperationKind;
 use quorate_log_engine::{Completion, Log, LogStart, Vote};
 
-use super::{Node, until};
+use super::{Node, directory, until};
 use crate::support::{command, wait};
 
 const VOTE: Vote = Vote { term: 1, voted_for: 1, committed: true };
@@ -60,6 +63,25 @@ fn the_previous_instance_rejects_every_write_and_does_not_fail() {
     assert!(node.disk.contents() == files);
     assert!(previous.failure().is_none(), "{:?}", previous.failure());
     assert_eq!(node.engine.troubles(), 0);
+}
+
+#[test]
+fn a_queued_roll_of_a_closed_log_uses_the_file_that_was_prepared() {
+    let node = Arc::new(Node::new(1));
+    wait(&node.append(0, &"large".repeat(120_000))).unwrap();
+    assert!(node.engine.wait_for_maintenance(Duration::from_secs(60)));
+    node.disk.close_syncs();
+    let syncing = node.append(0, "second");
+    node.disk.wait_for_sync();
+    node.logs[0].seal().unwrap();
+    let closer = node.clone();
+    let closing = std::thread::spawn(move || closer.engine.close_log(&closer.vfs, &directory(0)));
+    until("the log is closed", || node.logs[0].truncate_after(Some(1)).is_err());
+    node.disk.open_gates();
+    closing.join().unwrap().unwrap();
+    wait(&syncing).unwrap();
+    assert!(node.logs[0].failure().is_none(), "{:?}", node.logs[0].failure());
+    assert!(node.logs[0].segments()[1].durable);
 }
 
 #[test]

@@ -275,7 +275,7 @@ impl Replicas {
         let replica = stopped.raft().id();
         // No task may use the stopped replica while its log is reopened.
         self.set(replica, Slot::Starting);
-        if !stopped.raft().shutdown().await {
+        if !stopped.shutdown().await {
             // Its log is still in use: the next check retries.
             self.set(replica, Slot::Running(stopped.clone()));
             return;
@@ -308,16 +308,23 @@ impl Replicas {
     }
 
     /// Stops a replica, so that its files are no longer in use.
-    async fn stop(&self, replica: ReplicaId) -> Result<(), String> {
+    async fn stop(&self, record: &ReplicaRecord) -> Result<(), String> {
+        let replica = record.replica;
         match self.slot(replica) {
             Some(Slot::Starting) => return Err("it is still being opened".to_owned()),
-            Some(Slot::Running(replica)) if !replica.raft().shutdown().await => {
+            Some(Slot::Running(replica)) if !replica.shutdown().await => {
                 return Err("its last writes to disk have not completed".to_owned());
             }
             Some(Slot::Running(_) | Slot::Refused(_)) | None => {}
         }
         self.change(replica, |slots| slots.remove(&replica));
-        Ok(())
+        // A task may still hold the replica.
+        let environment = self.environment.clone();
+        let directory = environment.replica_directory(record.log);
+        tokio::task::spawn_blocking(move || environment.engine.close_log(&environment.vfs, &directory))
+            .await
+            .map_err(|error| error.to_string())?
+            .map_err(|error| error.to_string())
     }
 
     /// Returns the replicas whose tombstones this node no longer needs: they are deleted and will never be recreated.
@@ -337,7 +344,7 @@ impl Replicas {
 
     /// Stops a replica and deletes its files and its record. Only for replicas with a committed tombstone.
     pub(crate) async fn delete(&self, record: &ReplicaRecord) -> Result<(), String> {
-        self.stop(record.replica).await?;
+        self.stop(record).await?;
         let group = record.group;
         let log = record.log;
         let environment = self.environment.clone();
@@ -345,7 +352,6 @@ impl Replicas {
         let record = record.clone();
         let delete = move || {
             let directory = environment.replica_directory(record.log);
-            environment.engine.close_log(&environment.vfs, &directory).map_err(|error| error.to_string())?;
             if environment.vfs.directory_exists(&directory) {
                 environment.vfs.remove_directory(&directory).map_err(|error| error.to_string())?;
             }
@@ -361,7 +367,7 @@ impl Replicas {
 
     /// Stops a replica permanently and keeps its files. Only for replicas with a committed tombstone.
     pub(crate) async fn set_aside(&self, record: &ReplicaRecord) -> Result<(), String> {
-        self.stop(record.replica).await?;
+        self.stop(record).await?;
         let records = self.records.clone();
         let directory = self.environment.replica_directory(record.log);
         let aside = ReplicaRecord { phase: ReplicaPhase::SetAside, ..record.clone() };
@@ -377,7 +383,7 @@ impl Replicas {
 
     /// Gives a replica a new id, makes it the only voter of its partition, and starts it.
     pub(crate) async fn recover_alone(&self, known: &ReplicaRecord, new: (ReplicaId, NodeId)) -> Result<(), String> {
-        self.stop(known.replica).await?;
+        self.stop(known).await?;
         let environment = self.environment.clone();
         let known = known.clone();
         let renamed = tokio::task::spawn_blocking(move || go_on_alone(&environment, &known, new))

@@ -138,3 +138,15 @@ async fn a_late_tick_writes_nothing_to_a_deleted_replica() {
     assert!(replica.raft().shutdown().await);
     assert_eq!(written(), before);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_new_instance_of_a_restarted_replica_uses_its_key_index() {
+    let replicas = Replicas::new(environment());
+    lead(&replicas, 1).await;
+    let previous = replicas.running(ReplicaId(1)).unwrap();
+    previous.key_index_status(1).await.unwrap();
+    replicas.revive(previous.clone()).await;
+    replicas.running(ReplicaId(1)).unwrap().key_index_status(1).await.unwrap();
+    previous.key_index_status(1).await.unwrap_err();
+    assert!(!previous.index_keys(1).await.unwrap(), "the background task reports no failure");
+}

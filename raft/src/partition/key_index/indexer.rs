@@ -1,6 +1,12 @@
 //! Indexing of committed records. A background task does it for all replicas, and a request does what it still needs.
 
-use std::{io, sync::Arc};
+use std::{
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+};
 
 use bytes::Bytes;
 use quorate_cluster_config::{GroupId, ReplicaId};
@@ -49,16 +55,22 @@ pub(in crate::partition) struct KeyIndexer {
     current: Mutex<Option<Arc<KeyIndex>>>,
     /// Held while records are indexed, so that no two tasks read the same ones.
     indexing: Mutex<()>,
+    /// True once the replica has stopped. Its successor may then own the files.
+    is_stopped: AtomicBool,
 }
 
 impl KeyIndexer {
     pub(in crate::partition) fn new(shared: Arc<KeyIndexes>) -> Self {
-        Self { shared, current: Mutex::default(), indexing: Mutex::default() }
+        Self { shared, current: Mutex::default(), indexing: Mutex::default(), is_stopped: AtomicBool::new(false) }
     }
 
     /// Returns the index. Opens it at the first call, and begins a new one if it is damaged.
     async fn open(&self, replica: ReplicaId, partitions: u32, disk: &ColdReads) -> Result<Arc<KeyIndex>, FetchError> {
         let mut current = self.current.lock().await;
+        if self.is_stopped.load(Relaxed) {
+            // Clients retry after this error, as for any replica that no longer has the records.
+            return Err(FetchError::Missing(0));
+        }
         let is_usable = |index: &&Arc<KeyIndex>| !index.is_retired() && index.owner.partitions == partitions;
         if let Some(index) = current.as_ref().filter(is_usable) {
             return Ok(index.clone());
@@ -75,6 +87,12 @@ impl KeyIndexer {
     /// Returns the index if it is open and usable.
     pub(super) async fn if_open(&self) -> Option<Arc<KeyIndex>> {
         self.current.lock().await.clone().filter(|index| !index.is_retired())
+    }
+
+    /// Closes the index permanently.
+    pub(in crate::partition) async fn stop(&self) {
+        self.is_stopped.store(true, Relaxed);
+        self.close().await;
     }
 
     async fn close(&self) {
@@ -119,6 +137,9 @@ impl PartitionReplica {
     /// # Errors
     /// If the log cannot be read, or the index cannot be written.
     pub async fn index_keys(&self, partitions: u32) -> Result<bool, FetchError> {
+        if self.key_indexer.is_stopped.load(Relaxed) {
+            return Ok(false);
+        }
         let index = self.key_index(partitions).await?;
         let end = self.high_watermark();
         #[cfg(feature = "planted-bugs")]
